@@ -107,6 +107,7 @@ def test_below_the_level_leases_expire_and_are_stored_as_in_earlier_releases():
 # --- nodes ---------------------------------------------------------------------------------
 
 MAY_END = threading.Event()
+MAY_END.set()  # a new node takes a snapshot of its initial state
 
 
 class SlowStore(Store):

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 from backend_nodes import TIMEOUT_S, of_exchange, reads
 from exchange_tools import instrument_batch
-from library_nodes import Cluster
+from library_nodes import Cluster, stop_without_snapshot
 from tests.integration.conftest import run_process
 from tests.replication.conftest import on_each_backend
 
@@ -119,7 +119,7 @@ async def at_leader(cluster, action):
 
 async def restart(cluster, name, machine):
     old = cluster.nodes[name]
-    await old.stop()
+    await stop_without_snapshot(old)
     await cluster.make(name, machine(), engine=old.config.engine).start()
 
 

@@ -93,6 +93,7 @@ async def test_a_founder_with_other_arguments_does_not_serve(cluster):
         return (await cluster.start("c", machine=lambda: Bank(fee=5)))[0]
 
     assert "created with different initial states" in await failure_of(start())
+    assert not (cluster.directory / "c" / "results").exists()
 
 
 # --- an edited program ---------------------------------------------------------------------
@@ -106,7 +107,8 @@ async def test_an_orderly_stop_under_load_leaves_nothing_to_replay(start, monkey
 
     async def keep_depositing():
         for _ in range(10_000):
-            balances.append(await node.apply(1))
+            balance = await node.apply(1)
+            balances.append(balance)
 
     depositors = [asyncio.create_task(keep_depositing()) for _ in range(8)]
     await until(lambda: len(balances) > 50)

@@ -110,7 +110,8 @@ def test_a_release_that_records_no_classes_fits():
 async def test_the_class_can_change_only_until_there_is_a_snapshot(tmp_path):
     config = NodeConfig("a", *free_addresses(1), tmp_path, bootstrap=True)
     async with Node(config, holder(Counter)) as node:
-        await node.apply(1)
+        async with node.client() as client:
+            await client.apply(1)
         await stop_without_snapshot(node)
     async with Node(config, holder(dict)) as node, node.client() as client:
         await client.apply(1)

@@ -75,7 +75,8 @@ async def test_a_changed_class_attribute_is_named_in_the_first_run(single, caplo
 
 async def test_a_large_state_is_not_tried(single, caplog):
     [node] = await single.start(machine=lambda: Diary(pages=[0] * 50_000), bootstrap=True)
-    await node.apply("untitled")
+    async with node.client() as client:
+        await client.apply("untitled")
     await until(lambda: node._raft._host._trial._has_ended, "the trials have ended")
     assert warnings(caplog) == []
 

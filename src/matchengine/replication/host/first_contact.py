@@ -42,11 +42,13 @@ class _Member(LocalMember, Protocol):
 class FirstContact:
     """Compares the classes of ``node`` with those of the other members; ``stop(error)`` stops the node.
 
+    ``on_confirmed()`` is called when the comparison has succeeded, before any result is returned.
     All methods except :meth:`wait_for_confirmation` run on the node's event loop.
     """
 
-    def __init__(self, node: _Member, stop: Callable[[Exception], None]) -> None:
+    def __init__(self, node: _Member, stop: Callable[[Exception], None], on_confirmed: Callable[[], None]) -> None:
         self._node = node
+        self._on_confirmed = on_confirmed
         self._stop = stop
         #: Whether the classes are known to be those of the cluster.  Other state machines have none to compare.
         self.is_confirmed = codec_in(node.machine) is None
@@ -98,6 +100,7 @@ class FirstContact:
             directory = Path(self._node.config.data_dir)
             self._recording = asyncio.ensure_future(asyncio.to_thread(confirm_classes, directory))
             await asyncio.shield(self._recording)
+            self._on_confirmed()
             self.is_confirmed = True
         except MatchEngineError as error:
             self._stop(error)

@@ -65,6 +65,7 @@ class ReplayCheck:
             self._file = ResultsFile(data_dir)
         except OSError as error:
             self._warn(error)
+        self._write()
 
     def close(self) -> None:
         """End the recording."""
@@ -96,16 +97,16 @@ class ReplayCheck:
             self.has_executed = True
         if self._awaited:
             self._check(stretch)
-        if not self._awaited:
-            self._write()
+        self._write()
 
     def note_state_hash(self, index: Index, digest: bytes) -> None:
         """Record the hash of a small state, which has been taken after the entry ``index``."""
+        stretch = self._current
         # Until the first command, the next start may bring other arguments.
-        if not self.has_executed or self._awaited:
+        if stretch is None or not self.has_executed or self._awaited:
             return
         # Only commands change the state, and a replay is checked only after those.
-        at = min(index, self._stretches[-1].last_index)
+        at = min(index, stretch.last_index)
         if at >= self._state.at:  # a hash that has begun during the replay is older
             self._state = StateMark(at, self._program, extend(0, digest))
             self._write()
@@ -154,7 +155,7 @@ class ReplayCheck:
         )
 
     def _write(self) -> None:
-        if self._file is None:
+        if self._file is None or self._awaited:
             return
         try:
             self._file.write(self._stretches, self._state)
