@@ -347,7 +347,7 @@ class MachineServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Execute(self, request, context):
-        """Leader only: a command with a request id instead of a session. A retry within 60 s gets the first answer.
+        """Leader only: a command with a request id instead of a session. A retry gets the first answer.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
