@@ -75,7 +75,7 @@ def _prepare_fields(files: NodeFiles, machine: StateMachine, sessions: SessionMa
         pass
     elif not _has_commands(files, has_sessions=True):
         _store(machine, path)
-    elif sessions.context.run(_can_read, codec, path):
+    elif sessions.context.run(_has_other_values, codec, sessions.inner, path):
         machine.restore(_stored_state(path))
         logger.info("%(path)s: the machine continues from this state, not from its arguments", {"path": path})
     if codec.has_checked_snapshots and path.exists():
@@ -83,11 +83,17 @@ def _prepare_fields(files: NodeFiles, machine: StateMachine, sessions: SessionMa
             sessions.initial_hash = sessions.context.run(codec.compared_hash, sessions.inner)
 
 
-def _can_read(codec: MachineCodec[Any, Any], path: Path) -> bool:
-    """Without a snapshot, a program may rename and remove fields.  Its replay then shows whether it begins alike."""
+def _has_other_values(codec: MachineCodec[Any, Any], machine: object, path: Path) -> bool:
+    """Whether the stored fields differ from the machine's in more than their classes; False if they do not fit.
+
+    Without a snapshot, a program may change the names and types of fields.  Its replay shows whether it begins alike.
+    """
     try:
-        return not codec.read_state(b"".join(_stored_state(path))).unknown
-    except ValueError:
+        stored = codec.read_state(b"".join(_stored_state(path)))
+        if stored.unknown:
+            return False
+        return codec.compared_hash(stored.form.convert(stored.value)) != codec.compared_hash(machine)
+    except Exception:  # noqa: BLE001 - migrations and the program's objects may raise anything
         return False
 
 
