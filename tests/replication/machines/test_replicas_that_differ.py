@@ -119,7 +119,9 @@ async def at_leader(cluster, action):
 
 async def restart(cluster, name, machine):
     old = cluster.nodes[name]
+    # As a node of 0.11.0 leaves its directory.  A recorded result would not have the next version's field.
     await stop_without_snapshot(old)
+    (cluster.directory / name / "results").unlink()
     await cluster.make(name, machine(), engine=old.config.engine).start()
 
 
