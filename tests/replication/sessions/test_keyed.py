@@ -232,6 +232,15 @@ def test_a_machines_id_stays_for_a_day_from_its_level_on(level, later_ns, is_kep
     assert (log.send(b"1 buy", made_ns=at + 1, at=at) == first) == is_kept
 
 
+def test_given_limits_keep_no_old_ids_below_their_level():
+    log = Owners(LASTING_IDS - 1, SessionLimits(old_ids_bytes=1000))
+    for number in range(3):
+        at = NOON + number * 2 * KEPT_NS
+        log.send(b"1", name=bytes([number]) * KEY_BYTES, made_ns=at, at=at)
+        log.restart()
+    assert not list(log.machine.first_answers.old_ids)
+
+
 def test_old_ids_stay_within_their_memory_and_expire_after_a_repair_of_time():
     log = Owners(LASTING_IDS, SessionLimits(old_ids_bytes=1000))
     ahead_ns = NOON + 10 * ID_KEPT_NS
