@@ -1,6 +1,7 @@
 """A backend in memory: the nodes of a cluster share one log and one machine, which has applied all of it."""
 
 from collections.abc import Callable
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
@@ -12,6 +13,7 @@ from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import NO_DEBT, Configuration, Entry, Role, Server
 from matchengine.replication.replica.applied_terms import AppliedTerms
+from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.util.answers import from_chunks
 
 
@@ -41,11 +43,13 @@ class MemoryBackend:
     cluster_id = ""
     machine_is_readable = True
     debt = NO_DEBT
-    data_dir = SimpleNamespace(is_lone_founder=False, predecessors=())
     applied_terms = AppliedTerms()
 
     def __init__(self, log: MemoryLog, config: NodeConfig, listener: Listener) -> None:
         self.log = log
+        self.data_dir = SimpleNamespace(
+            fs=SimulatedFileSystem(), path=Path("/"), is_deleted=False, is_lone_founder=False, predecessors=()
+        )
         #: Executes a command, or raises why it is not known to be executed.
         self.execute: Callable[[bytes], Outcome] = log.apply
         self.service_address = config.address
