@@ -1773,14 +1773,16 @@ class ReportsResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class ManyReportsRequest(_message.Message):
-    __slots__ = ("number", "begin", "in_run")
+    __slots__ = ("number", "begin", "in_run", "refuse_alone")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     IN_RUN_FIELD_NUMBER: _ClassVar[int]
+    REFUSE_ALONE_FIELD_NUMBER: _ClassVar[int]
     number: int
     begin: ReportsRequest
     in_run: bool
-    def __init__(self, number: _Optional[int] = ..., begin: _Optional[_Union[ReportsRequest, _Mapping]] = ..., in_run: _Optional[bool] = ...) -> None: ...
+    refuse_alone: bool
+    def __init__(self, number: _Optional[int] = ..., begin: _Optional[_Union[ReportsRequest, _Mapping]] = ..., in_run: _Optional[bool] = ..., refuse_alone: _Optional[bool] = ...) -> None: ...
 
 class ManyReportsResponse(_message.Message):
     __slots__ = ("parts", "run", "numbers", "counts")

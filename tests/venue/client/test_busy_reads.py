@@ -22,7 +22,7 @@ async def test_every_kind_of_read_names_the_quota(tmp_path):
 
             async def open_too_many_feeds():
                 for _ in range(OPEN_CALLS + 1):
-                    await anext(await feeds.enter_async_context(aclosing(reader.reports(after=0))))
+                    await anext(await feeds.enter_async_context(aclosing(reader.report_batches())))
 
             for read in (open_too_many_feeds, reader.balances, reader.shared_reports(lambda: "").run):
                 with pytest.raises(BusyError, match="open calls") as raised:

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.ci
 FEEDS = {
     "trades": lambda reader: reader.trade_batches("ACME"),
     "reports": lambda reader: reader.report_batches(),
+    "pooled reports": lambda reader: reader.reports(after=0),
     "drop copy": lambda reader: reader.drop_copy(),
 }
 

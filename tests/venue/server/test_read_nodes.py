@@ -12,6 +12,7 @@ from matchengine.errors import BusyError
 from matchengine.exchange.types import Side
 from matchengine.replication.client.nodes import distances, known_nodes
 from matchengine.replication.raft.types import Server, Suffrage
+from matchengine.venue.client import feeds
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.server import subscribers
 
@@ -98,10 +99,15 @@ async def test_queries_avoid_nonvoters_that_are_cut_off_or_removed_and_return(cl
         assert await asked(exchange, queries(reader)) == {2}
 
 
+def own_reports(reader):
+    """Reports on a stream of their own, which moves only when the test reads on."""
+    return feeds.reports(reader.report_batches(), reader.account, 0)
+
+
 @pytest.mark.ci
 async def test_streams_spread_stay_and_leave_a_nonvoter_that_lags(cluster):
     async with cluster() as (exchange, reader), AsyncExitStack() as stack:
-        streams = [await stack.enter_async_context(aclosing(reader.reports(after=0))) for _ in range(30)]
+        streams = [await stack.enter_async_context(aclosing(own_reports(reader))) for _ in range(30)]
 
         async def publish(name):
             exchange.send(order(name, Side.BUY, 1, 100))
@@ -123,7 +129,7 @@ async def test_queries_and_streams_leave_distant_nodes(cluster, monkeypatch):
         return 0.001 if channel is reader._channels.get(exchange.nodes[0].served_at) else 0.08
 
     monkeypatch.setattr("matchengine.venue.client.reader.time_call", time_call)
-    async with cluster() as (exchange, reader), aclosing(reader.reports(after=0)) as stream:
+    async with cluster() as (exchange, reader), aclosing(own_reports(reader)) as stream:
 
         async def publish(name):
             exchange.send(order(name, Side.BUY, 1, 100))

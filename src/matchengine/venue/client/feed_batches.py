@@ -91,7 +91,7 @@ class ReportBatch:
     def reports(self) -> Sequence[pb.Report]:
         """The reports, the oldest first."""
         reports = pb.ReportsResponse().reports
-        add_reports(reports, _rows_in(self._response.packed))
+        add_reports(reports, self.rows())
         return reports
 
     def rows(self) -> Sequence[ReportRow]:
@@ -117,6 +117,11 @@ class ReportRun:
         """All of them."""
         return _rows_in(self.packed)
 
+    @cached_property
+    def records(self) -> Sequence[bytes]:
+        """All of them, still packed."""
+        return loops.split(self.packed.full)
+
 
 class RunBatch(ReportBatch):
     """The ``part`` of a run with the reports of one account, up to ``sequence``."""
@@ -127,6 +132,16 @@ class RunBatch(ReportBatch):
         self.sequence = sequence
         self._run, self._part = run, part
 
+    @property
+    def count(self) -> int:
+        """See :class:`ReportBatch`."""
+        return len(self._run.records[self._part])
+
+    @property
+    def last_time(self) -> int:
+        """See :class:`ReportBatch`."""
+        return unpack_full_report(self._run.records[self._part][-1]).exchange_time
+
     def rows(self) -> Sequence[ReportRow]:
         """See :class:`ReportBatch`."""
         return self._run.rows[self._part]
@@ -134,7 +149,7 @@ class RunBatch(ReportBatch):
     @cached_property
     def _response(self) -> pb.ReportsResponse:  # type: ignore[override]
         run = self._run.packed
-        records = b"".join(loops.split(run.full)[self._part])
+        records = b"".join(self._run.records[self._part])
         return pb.ReportsResponse(packed=pb.PackedReports(full=records, instruments=run.instruments, assets=run.assets))
 
 

@@ -39,7 +39,7 @@ class AccountReports:
         self._is_packed, self._is_full = request.packed, request.packed and request.full
         self._least_packed = least_packed
         #: For whom a gateway follows the account, or ``""``.
-        self.trader = request.trader
+        self._trader = request.trader
         self.require_grant()
         self.feed: Feed = (FeedKind.ACCOUNT, request.account)
         self.sequence = request.after if request.HasField("after") else subscribers.sequence_of(self.feed)
@@ -68,7 +68,7 @@ class AccountReports:
 
     def require_grant(self) -> None:
         """Raise ForbiddenError if the account was revoked."""
-        require_account(self._subscribers.node, self._account, self.trader)
+        require_account(self._subscribers.node, self._account, self._trader)
 
     def take_latest(self) -> Step | None:
         """The next reports, if the client keeps up and they are in memory; otherwise see :meth:`next_responses`.

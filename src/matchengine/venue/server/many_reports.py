@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import grpc
 
-from matchengine.errors import ForbiddenError
+from matchengine.errors import BusyError, ForbiddenError
 from matchengine.util.work_in_flight import drop_frames
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports
@@ -23,7 +23,7 @@ _LEAST_PACKED: Final = 8
 
 class _Followed(NamedTuple):
     account: AccountReports
-    is_in_run: bool
+    request: pb.ManyReportsRequest
     #: What has to be done when the client follows the account no longer.
     ending: ExitStack
 
@@ -91,25 +91,27 @@ class ManyReportsStream:
 
     def _begin(self, request: pb.ManyReportsRequest) -> None:
         number = request.number
+        ending = ExitStack()
         try:
             account = AccountReports(self._subscribers, request.begin, _LEAST_PACKED)
-        except ForbiddenError as error:
-            self._refuse(number, request.begin.trader, error)
+            ending.enter_context(self._subscribers.counted())
+        except (BusyError, ForbiddenError) as error:
+            self._refuse(request, error)
             return
-        ending = ExitStack()
-        ending.enter_context(self._subscribers.counted())
         ending.enter_context(self._subscribers.listening_to(account.feed, partial(self._wake, number)))
-        self._accounts[number] = _Followed(account, request.in_run, ending)
+        self._accounts[number] = _Followed(account, request, ending)
         self._wake(number)
 
     def _end(self, number: int) -> None:
         if number in self._accounts:
             self._accounts.pop(number).ending.close()
 
-    def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
-        """Report that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
-        if not trader:
+    def _refuse(self, request: pb.ManyReportsRequest, error: BusyError | ForbiddenError) -> None:
+        """End the stream, unless the client has asked to go on, or only one trader of a gateway lacks a grant."""
+        is_traders_fault = bool(request.begin.trader) and isinstance(error, ForbiddenError)
+        if not (request.refuse_alone or is_traders_fault):
             raise error
+        number = request.number
         self._end(number)
         self._refusals.append(pb.ManyReportsResponse.Part(number=number, refusal=str(error)))
         self._woken.set()
@@ -163,18 +165,18 @@ class ManyReportsStream:
             number = changed.popleft()
             if number not in self._accounts:
                 continue
-            account, is_in_run, _ = self._accounts[number]
+            account, request, _ = self._accounts[number]
             filled += 1 / UPDATES_PER_SLICE
             try:
                 step = account.take_latest()
             except ForbiddenError as error:
-                self._refuse(number, account.trader, error)
+                self._refuse(request, error)
                 continue
             if step is None:
                 if account.unread > 0 or not account.has_begun:
                     others.append(number)
                 continue
-            if is_in_run:
+            if request.in_run:
                 response.numbers.append(number)
                 response.counts.append(step.sequence - step.previous)
                 run.append(step.records)
@@ -198,7 +200,7 @@ class ManyReportsStream:
             responses = await account.next_responses()
         except ForbiddenError as error:
             if self._accounts.get(number) is followed:
-                self._refuse(number, account.trader, error)
+                self._refuse(followed.request, error)
             return
         if account.unread > 0:
             self._wake(number)
