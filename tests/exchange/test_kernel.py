@@ -375,10 +375,11 @@ def test_an_instrument_is_changed_in_steps(lot, passes):
     """All positions are looked at before any of them changes."""
     engine = listed(MatchingEngine())
     engine.execute(rules_batch((types.Rule.POSITIONS, 1)), 0)
+    # The oldest positions are looked at last.
+    run(engine, new(1, SELL, 5, 100, account=9000), new(1, BUY, 5, 100, account=9001))
     for start in range(1, 5000, 1000):
         offers = (new(1, SELL, 35, 100, account=account) for account in range(start, start + 1000))
         engine.execute(batch(*offers, new(2, BUY, 35_000, 100, account=0)), 0)
-    run(engine, new(1, SELL, 5, 100, account=9000), new(1, BUY, 5, 100, account=9001))
     before = engine.state_hash()
     steps, answer = in_steps(engine, instrument_batch(b"S1", reserved=types.Listing.CHANGE, lot=lot), 5)
     assert steps > passes * 2

@@ -19,7 +19,7 @@ from exchange_tools import (
 from implementations import every_build, in_steps, needs_kernel, restored
 from money_tools import ACME, BUYER, OTHER, SELLER, USD, transfer
 
-from matchengine.exchange import instruments, levels
+from matchengine.exchange import assets, instruments, levels
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_codec import pack_asset, unpack_outcomes
 from matchengine.exchange.queries import Balance
@@ -121,3 +121,13 @@ def test_a_snapshot_has_nothing_that_was_added_after_its_start(venue):
     add_asset(venue.engine, 1)
     venue.give(BUYER, USD, 1)
     assert b"".join(chunks) == expected
+
+
+def test_the_newest_level_has_more_assets(monkeypatch):
+    assert assets.max_assets(levels.NEWEST_LEVEL) == 1_048_576
+    monkeypatch.setattr(assets, "MAX_CONTRACT_ASSET", 2)
+    engine = MatchingEngine(level=levels.MORE_ASSETS - 1)
+    assert [add_asset(engine, number) for number in range(3)] == [0, 0, Reason.TOO_MANY_ASSETS]
+    engine.raise_level(levels.MORE_ASSETS)
+    assert add_asset(engine, 2) == Reason.NONE
+    assert restored(engine).find_asset("A2").number == 3

@@ -15,16 +15,20 @@ from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, p
 from matchengine.exchange.queries import Asset, InstrumentAssets
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
-#: The highest asset number at the newest level.  The futures part of a report has only 16 bits for it.
-MAX_ASSETS: Final = 65_535
-_MAX_EARLIER_ASSETS: Final = 4096
+#: The highest asset number at the newest level.
+MAX_ASSETS: Final = 1_048_576
+#: The highest number of a contract's asset.  The futures part of a report has only 16 bits for it.
+MAX_CONTRACT_ASSET: Final = 65_535
+_MAX_EARLIEST_ASSETS: Final = 4096
 
 _COUNT: Final = Struct("<I")
 
 
 def max_assets(level: int) -> int:
     """The maximum number of assets at a feature level.  Assets are never removed."""
-    return MAX_ASSETS if level >= levels.MORE_LISTINGS else _MAX_EARLIER_ASSETS
+    if level >= levels.MORE_ASSETS:
+        return MAX_ASSETS
+    return MAX_CONTRACT_ASSET if level >= levels.MORE_LISTINGS else _MAX_EARLIEST_ASSETS
 
 
 class AssetTable:

@@ -201,6 +201,9 @@ class Books(OpenOrders, Protocol):
         has no assets.
         """
 
+    def take_positions(self, instrument: int, most: int) -> list[tuple[int, Position]]:
+        """Remove up to ``most`` positions of a delisted instrument, the newest first; returns (account, position)."""
+
     def set_recent_trades(self, instrument: int, trades: list[RecentTrade]) -> None:
         """Replace the latest trades of an instrument."""
 
@@ -234,6 +237,12 @@ class Books(OpenOrders, Protocol):
 
     def held_assets(self, account: int) -> list[int]:
         """The assets in which an account has a non-zero balance, free or locked, in any order."""
+
+    def holders(self, asset: int) -> list[int]:
+        """The accounts with a non-zero balance of an asset, free or locked, in any order."""
+
+    def release_balances(self, asset: int) -> None:
+        """Give up the memory for an asset's balances, at most once.  They are all empty, and never change again."""
 
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
         """Every balance as (account, asset, free, locked, reserved), in any order; empty balances may be included."""
@@ -350,6 +359,9 @@ class Books(OpenOrders, Protocol):
 
     def limit(self, account: int, limit: int) -> int:
         """The value of an account-wide limit, or 0.  ORDERS is counted only while MAX_ORDERS is set."""
+
+    def has_positions(self, instrument: int) -> bool:
+        """Whether any account has a position in an instrument."""
 
     def position_instruments(self, account: int) -> list[int]:
         """The instruments in which an account has a position, in any order."""

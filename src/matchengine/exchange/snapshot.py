@@ -78,6 +78,7 @@ from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
+from matchengine.exchange.assets import MAX_ASSETS
 from matchengine.exchange.bounds import HIGHEST_LIMITS, OWN_RATES, is_rule_value
 from matchengine.exchange.calendars import Calendars
 from matchengine.exchange.client_ids import read_blocks
@@ -372,10 +373,10 @@ class ExchangeSnapshotReader:
         last = 0
         for instrument, base, quote, account, is_received, max_fee, *packed in self._records(ASSETS, levels.BALANCES):
             per_lot, per_amount = units = [int.from_bytes(each, "little") for each in packed]
-            fits = 0 != base != quote != 0 and is_received <= 1 and max_fee <= WHOLE_RATE and account in self._accounts
-            if not (
-                fits and last < instrument <= self._instruments and 0 < min(units) <= max(units) < MAX_AMOUNT_UNITS
-            ):
+            are_assets = 0 != base != quote != 0 and max(base, quote) <= MAX_ASSETS
+            are_fees = is_received <= 1 and max_fee <= WHOLE_RATE and account in self._accounts
+            are_units = 0 < min(units) <= max(units) < MAX_AMOUNT_UNITS
+            if not (are_assets and are_fees and are_units and last < instrument <= self._instruments):
                 raise ValueError(f"snapshot: instrument {instrument} cannot have the assets {base} and {quote}")
             last = instrument
             yield instrument, InstrumentAssets(base, quote, per_lot, per_amount, bool(is_received), max_fee, account)
@@ -385,7 +386,7 @@ class ExchangeSnapshotReader:
         last = 0, 0
         for account, asset, *packed in self._records(BALANCE, levels.BALANCES):
             free, reserved = (int.from_bytes(each, "little") for each in packed)
-            is_new = account in self._accounts and asset > 0 and (account, asset) > last
+            is_new = account in self._accounts and 0 < asset <= MAX_ASSETS and (account, asset) > last
             if not is_new or not 0 < free + reserved < MAX_AMOUNT_UNITS:
                 raise ValueError(f"snapshot: account {account} cannot have its balance of asset {asset}")
             last = account, asset

@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from matchengine.exchange.assets import MAX_CONTRACT_ASSET
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, Definition, pack_batch_header, pack_definition
 from matchengine.exchange.decimals import marks_per_tick
 from matchengine.exchange.full_reports import pack_amount, unpack_amount
@@ -74,6 +75,8 @@ class ContractTerms(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
     def fault(self) -> str:
         """The first rule that these terms break, with its field and value, or ""."""
+        if self.asset > MAX_CONTRACT_ASSET:
+            return f"asset: it has the number {self.asset}, and a contract needs one of the first {MAX_CONTRACT_ASSET}"
         for field, fee in ("maker_fee", self.maker_fee), ("taker_fee", self.taker_fee):
             if fee > MAX_FEE:
                 return f"{field}: {fee} millionths are above the limit of {MAX_FEE}"

@@ -11,11 +11,19 @@ from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
 
 
-cdef inline int open_book(State* state, uint32_t predecessor) except -1:
+cdef inline uint32_t add_instrument(State* state) except 0:
+    """Returns its number.  It has no row for its rules yet."""
     make_room(state)
     cdef uint32_t number = take_blank_row(&state.pools.instruments)
     instrument_at(state, number).number = number
+    rules.use_rules(state, instrument_at(state, number), NO_RULES)
     rules.add_to_listed(state, instrument_at(state, number))
+    return number
+
+
+cdef inline int open_book(State* state, uint32_t predecessor) except -1:
+    cdef uint32_t number = add_instrument(state)
+    rules.own_rules(state, number)
     if predecessor:
         instrument_at(state, number).sequence = names.instrument(state, predecessor).sequence
     return 0
@@ -70,6 +78,7 @@ cdef inline void _renew_statistics(State* state, int64_t time, int64_t now) noex
 # --- money -----------------------------------------------------------------------------------
 
 cdef inline int set_assets(State* state, uint32_t instrument, assets) except -1:
+    names.open_asset(state, max(assets.base, assets.quote))
     cdef uint32_t fee_account = names.open_account(state, assets.fee_account)
     names.listed_account(state, fee_account)
     names.instrument(state, instrument).assets = Assets(
@@ -80,6 +89,7 @@ cdef inline int set_assets(State* state, uint32_t instrument, assets) except -1:
 
 
 cdef inline int post(State* state, uint32_t account, uint32_t asset, free_change, reserved_change) except -1:
+    names.open_asset(state, asset)
     cdef uint32_t slot = names.add_balance(state, names.open_account(state, account), asset)
     cdef uint128_t free = _sum(free_change).low, reserved = _sum(reserved_change).low
     cdef Balance* balance = balance_at(state, slot)
@@ -128,6 +138,7 @@ cdef inline int replace(State* state, uint32_t old, dict converted, list steps, 
     new.statistics = Statistics(
         time // A_DAY, _near(day.open, ticks), _near(day.high, ticks), _near(day.low, ticks), _near(day.volume, lots)
     )
+    new.newest_position, before.newest_position = before.newest_position, 0
     rules.delist(state, before)
     return 0
 

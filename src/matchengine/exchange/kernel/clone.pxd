@@ -24,6 +24,7 @@ cdef inline int fill(State* twin, const State* state) except -1:
     whole.full_reports = twin.full_reports
     whole.updates = twin.updates
     twin[0] = whole
+    point_to_rules(twin)
     return 0
 
 

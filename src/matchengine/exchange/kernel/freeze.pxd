@@ -28,9 +28,11 @@ cdef inline int copy_state(State* copy, const State* state) except -1:
     cdef size_t number
     for number in range(pool_count()):
         copy_pool(pool_at(copy, number), pool_at(state, number))
+    point_to_rules(copy)
     copy.level, copy.last_turn, copy.endings, copy.timers = state.level, state.last_turn, state.endings, state.timers
     copy.first_listed, copy.listed_accounts = state.first_listed, state.listed_accounts
     copy.oldest_text = state.oldest_text
+    copy.first_position = state.first_position
     return 0
 
 
@@ -141,7 +143,7 @@ cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) n
         )
     if state.level >= ACCOUNT_FEES:
         (<SavedOwnRates*> extend(out, sizeof(SavedOwnRates)))[0] = SavedOwnRates(position.maker_fee, position.taker_fee)
-    return slot + 1 if slot < state.pools.positions.count else 0
+    return position.later
 
 
 cdef inline int64_t sort_balances(State* copy) except -1:

@@ -6,7 +6,7 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
-from matchengine.exchange.kernel cimport names, reserve
+from matchengine.exchange.kernel cimport names, reserve, views
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Ladder, Level, Place, find_level, level_at
 from matchengine.exchange.kernel.pool cimport Index, Pool, row_at
@@ -28,6 +28,8 @@ cdef inline int check_all(State* state) except -1:
     for number in range(1, state.pools.instruments.used):
         _check_instrument(state, instrument_at(state, number), &found)
     _check_listed(state)
+    _check_positions(state)
+    _check_balances(state)
     for number in range(1, state.pools.accounts.used):
         open_orders += _check_account(state, number, holds)
     for number in range(state.pools.balances.used):
@@ -70,19 +72,75 @@ cdef inline int _check_index(str name, const Index* index, const Pool* pool) exc
 
 
 cdef inline int _check_listed(const State* state) except -1:
-    cdef uint32_t number, older = 0, expected = state.oldest_instrument, tick_tables = 0
+    cdef uint32_t number, older = 0, expected = state.oldest_instrument, tick_tables = 0, own_rules = 0
     cdef const Instrument* instrument
     for number in range(1, state.pools.instruments.used):
         instrument = instrument_at(state, number)
         tick_tables += instrument.tick_table != 0
+        own_rules += instrument.rule_row > DELISTED_RULES
+        _expect("instrument", number, "own pointer", instrument.rules == rules_at(state, instrument.rule_row), True)
         if instrument.rules[PHASE] != DELISTED:
+            _expect("instrument", number, "sharing its rules", instrument.rule_row <= DELISTED_RULES, False)
             _expect("instrument", older, "newer", expected, number)
             _expect("instrument", number, "older", instrument.older, older)
             older = number
             expected = instrument.newer
     _expect("instrument", older, "newer", expected, 0)
     _expect("all", "instruments", "newest_instrument", state.newest_instrument, older)
+    _expect("pool", "rules", "count", state.pools.rules.count, own_rules + 1)
+    for number in range(RULES):
+        _expect("rule", number, "NO_RULES", rules_at(state, NO_RULES)[number], 0)
+        _expect("rule", number, "DELISTED_RULES", rules_at(state, DELISTED_RULES)[number], DELISTED * (number == PHASE))
     return _expect("pool", "tick_tables", "count", state.pools.tick_tables.count, tick_tables)
+
+
+cdef inline int _check_positions(const State* state) except -1:
+    cdef uint32_t number, slot = state.first_position, before = 0, in_all = 0, in_accounts = 0, in_instruments = 0
+    cdef const Position* row
+    while slot:
+        row = position_at(state, slot)
+        _expect("position", slot, "earlier", row.earlier, before)
+        _expect("position", slot, "slot by owner", names.find_position(state, row.account, row.instrument), slot)
+        before, slot, in_all = slot, row.later, in_all + 1
+    _expect("all", "positions", "last_position", state.last_position, before)
+    for number in range(1, state.pools.accounts.used):
+        before, slot = 0, account_at(state, number).newest_position
+        while slot:
+            row = position_at(state, slot)
+            _expect("position", slot, "account and newer", (row.account, row.newer), (number, before))
+            before, slot, in_accounts = slot, row.older, in_accounts + 1
+    for number in range(1, state.pools.instruments.used):
+        slot = instrument_at(state, number).newest_position
+        while slot:
+            _expect("position", slot, "instrument", position_at(state, slot).instrument, number)
+            slot, in_instruments = position_at(state, slot).older_in_instrument, in_instruments + 1
+    for found in (in_all, in_accounts, in_instruments):
+        _expect("pool", "positions", "count", state.pools.positions.count, found)
+    return 0
+
+
+cdef inline int _check_balances(const State* state) except -1:
+    cdef uint32_t number, slot, before, in_accounts = 0, in_assets = 0
+    cdef const Balance* row
+    for number in range(1, state.pools.accounts.used):
+        before, slot = 0, account_at(state, number).newest_balance
+        while slot:
+            row = balance_at(state, slot)
+            _expect("balance", slot, "account and newer", (row.account, row.newer), (number, before))
+            _expect("balance", slot, "slot by owner", names.find_balance(state, number, row.asset), slot)
+            before, slot, in_accounts = slot, row.older, in_accounts + 1
+    for number in range(1, state.pools.assets.used):
+        slot = asset_at(state, number).newest_balance
+        while slot:
+            _expect("balance", slot, "asset", balance_at(state, slot).asset, number)
+            slot, in_assets = balance_at(state, slot).older_in_asset, in_assets + 1
+    number = state.first_released
+    while number:
+        _expect("released asset", number, "holders", views.holders(state, number), [])
+        number = asset_at(state, number).next_released
+    for found in (in_accounts, in_assets, state.pools.balances.used - 1):
+        _expect("pool", "balances", "count", state.pools.balances.count, found)
+    return 0
 
 
 cdef inline int _expect(str kind, name, str field, value, expected) except -1:

@@ -197,18 +197,29 @@ cdef class Kernel:
             return False
         # Each position has to fit before any of them changes.
         for is_changing in (False, True):
-            for slot in range(1, state.pools.positions.used):
-                if position_at(state, slot).instrument == old:
-                    position = positions.converted(_position_of(position_at(state, slot)), units, state.level)
-                    if position is None:
-                        return False
-                    if is_changing:
-                        admin.set_position(state, slot, position)
-                        names.move_position(state, slot, new)
-                if not slot % PIECE:
+            slot, count = instrument_at(state, old).newest_position, 0
+            while slot:
+                position = positions.converted(_position_of(position_at(state, slot)), units, state.level)
+                if position is None:
+                    return False
+                if is_changing:
+                    admin.set_position(state, slot, position)
+                    names.move_position(state, slot, new)
+                slot, count = position_at(state, slot).older_in_instrument, count + 1
+                if not count % PIECE:
                     yield
         admin.replace(state, old, converted, steps, ratios[Unit.TICKS], ratios[Unit.LOTS], time)
         return True
+
+    def take_positions(self, uint32_t number, size_t most):
+        cdef Instrument* instrument = names.instrument(&self.state, number)
+        cdef const Position* row
+        cdef list taken = []
+        while instrument.newest_position and <size_t> len(taken) < most:
+            row = position_at(&self.state, instrument.newest_position)
+            taken.append((account_at(&self.state, row.account).number, _position_of(row)))
+            names.drop_newest_position(&self.state, instrument)
+        return taken
 
     def set_recent_trades(self, uint32_t number, trades):
         cdef Instrument* instrument = names.instrument(&self.state, number)
@@ -252,6 +263,12 @@ cdef class Kernel:
 
     def held_assets(self, uint32_t account):
         return views.held_assets(&self.state, account)
+
+    def holders(self, uint32_t asset):
+        return views.holders(&self.state, asset)
+
+    def release_balances(self, uint32_t asset):
+        names.release_asset(&self.state, asset)
 
     def all_balances(self):
         cdef const Balance* balance
@@ -317,7 +334,7 @@ cdef class Kernel:
         cdef State* state = &self.state
         state.last_order_id, state.last_trade_id = reader.last_order_id, reader.last_trade_id
         for number, (sequence, last_price, trades) in enumerate(reader.books(), 1):
-            self.open_book(0)
+            admin.add_instrument(state)
             names.instrument(state, number).sequence, names.instrument(state, number).last_price = sequence, last_price
             self.set_recent_trades(number, trades)
             if not number % PIECE:
@@ -347,8 +364,9 @@ cdef class Kernel:
             names.listed_account(state, slot).sequence = sequence
             yield
         for number, rule, value in reader.rules():
-            rules.set_rule(state, names.instrument(state, number), rule, value)
+            load.rule(state, number, rule, value)
             yield
+        load.complete_rules(state)
         for number, time in reader.timers():
             book.set_timer(state, names.open_account(state, number), time)
             yield
@@ -484,6 +502,9 @@ cdef class Kernel:
     def limit(self, uint32_t account, int limit):
         return names.limit_value(account_at(&self.state, names.find_account(&self.state, account)), limit)
 
+    def has_positions(self, uint32_t instrument):
+        return names.instrument(&self.state, instrument).newest_position != 0
+
     def position_instruments(self, uint32_t account):
         return views.position_instruments(&self.state, account)
 
@@ -531,7 +552,7 @@ cdef class FrozenKernel:
         yield from counted(self._list(freeze.timers, timer, PLAIN), sizeof(SavedAccount))
         yield from counted(self._list(freeze.limits, state.first_listed, PLAIN), sizeof(SavedSetting))
         yield packed_count(state.pools.positions.count)
-        yield from self._list(freeze.positions, state.pools.positions.count != 0, PLAIN)
+        yield from self._list(freeze.positions, state.first_position, PLAIN)
         yield from self._list(freeze.texts, state.oldest_text, SIZED)
         if state.level >= BALANCES:
             yield from counted(self._list(freeze.assets, instrument, PLAIN), sizeof(SavedAssets))

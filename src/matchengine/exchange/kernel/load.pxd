@@ -23,6 +23,25 @@ cdef inline int refuse(uint64_t order_id, str fault) except -1:
 
 # --- blocks of records -----------------------------------------------------------------------
 
+cdef inline int rule(State* state, uint32_t number, int name, int64_t value) except -1:
+    """A delisted instrument gets no row for its rules, because a pool keeps the memory of its freed rows."""
+    if name == PHASE and value == DELISTED and names.instrument(state, number).rule_row == NO_RULES:
+        rules.delist(state, instrument_at(state, number))
+    else:
+        rules.own_rules(state, number)
+        rules.set_rule(state, instrument_at(state, number), name, value)
+    return 0
+
+
+cdef inline int complete_rules(State* state) except -1:
+    """Give a row to the listed instruments that have no rules."""
+    cdef uint32_t number = state.oldest_instrument
+    while number:
+        rules.own_rules(state, number)
+        number = instrument_at(state, number).newer
+    return 0
+
+
 cdef inline int client_ids(State* state, bytes block) except -1:
     cdef Py_ssize_t count = texts.count_in(block, len(block)), before = state.pools.texts.count
     texts.add(state, block, max(count, 0))

@@ -3,7 +3,9 @@
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.pool cimport add_to_index, first_with, next_with, remove_from_index, take_blank_row
+from matchengine.exchange.kernel.pool cimport (
+    add_to_index, first_with, free_row, next_with, remove_from_index, take_blank_row,
+)
 from matchengine.exchange.kernel.state cimport *
 
 
@@ -116,15 +118,51 @@ cdef inline uint32_t find_position(const State* state, uint32_t account, uint32_
 
 cdef inline uint32_t add_position(State* state, uint32_t account, uint32_t instrument) noexcept:
     """The slot of a position, which may be new."""
-    cdef uint32_t slot = find_position(state, account, instrument)
-    if not slot:
-        slot = take_blank_row(&state.pools.positions)
-        position_at(state, slot).account, position_at(state, slot).instrument = account, instrument
-        position_at(state, slot).maker_fee = position_at(state, slot).taker_fee = NO_OWN_RATE
-        position_at(state, slot).older = account_at(state, account).newest_position
-        account_at(state, account).newest_position = slot
-        add_to_index(&state.positions_by_owner, slot, code_of(state, account, instrument))
+    return find_position(state, account, instrument) or _new_position(state, account, instrument)
+
+
+cdef inline uint32_t _new_position(State* state, uint32_t account, uint32_t instrument) noexcept:
+    cdef uint32_t slot = take_blank_row(&state.pools.positions)
+    cdef Position* position = position_at(state, slot)
+    position.account, position.instrument = account, instrument
+    position.maker_fee = position.taker_fee = NO_OWN_RATE
+    position.older = account_at(state, account).newest_position
+    if position.older:
+        position_at(state, position.older).newer = slot
+    account_at(state, account).newest_position = slot
+    position.earlier = state.last_position
+    if position.earlier:
+        position_at(state, position.earlier).later = slot
+    else:
+        state.first_position = slot
+    state.last_position = slot
+    position.older_in_instrument = instrument_at(state, instrument).newest_position
+    instrument_at(state, instrument).newest_position = slot
+    add_to_index(&state.positions_by_owner, slot, code_of(state, account, instrument))
     return slot
+
+
+cdef inline void drop_newest_position(State* state, Instrument* instrument) noexcept:
+    """No order may refer to the position."""
+    cdef uint32_t slot = instrument.newest_position
+    cdef const Position* position = position_at(state, slot)
+    instrument.newest_position = position.older_in_instrument
+    if position.older:
+        position_at(state, position.older).newer = position.newer
+    if position.newer:
+        position_at(state, position.newer).older = position.older
+    else:
+        account_at(state, position.account).newest_position = position.older
+    if position.earlier:
+        position_at(state, position.earlier).later = position.later
+    else:
+        state.first_position = position.later
+    if position.later:
+        position_at(state, position.later).earlier = position.earlier
+    else:
+        state.last_position = position.earlier
+    remove_from_index(&state.positions_by_owner, slot)
+    free_row(&state.pools.positions, slot)
 
 
 cdef inline void move_position(State* state, uint32_t slot, uint32_t instrument) noexcept:
@@ -145,15 +183,57 @@ cdef inline uint32_t find_balance(const State* state, uint32_t account, uint32_t
 
 
 cdef inline uint32_t add_balance(State* state, uint32_t account, uint32_t asset) noexcept:
-    """The slot of a balance, which may be new."""
-    cdef uint32_t slot = find_balance(state, account, asset)
-    if not slot:
-        slot = take_blank_row(&state.pools.balances)
-        balance_at(state, slot).account, balance_at(state, slot).asset = account, asset
-        balance_at(state, slot).older = account_at(state, account).newest_balance
-        account_at(state, account).newest_balance = slot
-        add_to_index(&state.balances_by_owner, slot, code_of(state, account, asset))
+    """The slot of a balance, which may be new.  The asset must have its row."""
+    return find_balance(state, account, asset) or _new_balance(state, account, asset)
+
+
+cdef inline uint32_t _new_balance(State* state, uint32_t account, uint32_t asset) noexcept:
+    # One row is freed for each that is taken.  So no command has to free all balances of an asset, and the pool has no
+    # gaps.
+    if state.first_released:
+        _drop_released_balance(state)
+    cdef uint32_t slot = take_blank_row(&state.pools.balances)
+    cdef Balance* balance = balance_at(state, slot)
+    balance.account, balance.asset = account, asset
+    balance.older = account_at(state, account).newest_balance
+    if balance.older:
+        balance_at(state, balance.older).newer = slot
+    account_at(state, account).newest_balance = slot
+    balance.older_in_asset = asset_at(state, asset).newest_balance
+    asset_at(state, asset).newest_balance = slot
+    add_to_index(&state.balances_by_owner, slot, code_of(state, account, asset))
     return slot
+
+
+cdef inline void _drop_released_balance(State* state) noexcept:
+    cdef Asset* asset = asset_at(state, state.first_released)
+    cdef uint32_t slot = asset.newest_balance
+    cdef const Balance* balance = balance_at(state, slot)
+    asset.newest_balance = balance.older_in_asset
+    if not asset.newest_balance:
+        state.first_released = asset.next_released
+    if balance.older:
+        balance_at(state, balance.older).newer = balance.newer
+    if balance.newer:
+        balance_at(state, balance.newer).older = balance.older
+    else:
+        account_at(state, balance.account).newest_balance = balance.older
+    remove_from_index(&state.balances_by_owner, slot)
+    free_row(&state.pools.balances, slot)
+
+
+cdef inline int open_asset(State* state, uint32_t number) except -1:
+    """Give an asset its row, outside a batch."""
+    while state.pools.assets.used <= number:
+        make_room(state)
+        take_blank_row(&state.pools.assets)
+    return 0
+
+
+cdef inline void release_asset(State* state, uint32_t number) noexcept:
+    if number < state.pools.assets.used and asset_at(state, number).newest_balance:
+        asset_at(state, number).next_released = state.first_released
+        state.first_released = number
 
 
 cdef inline uint32_t paying_asset(const Instrument* instrument, uint8_t side) noexcept:

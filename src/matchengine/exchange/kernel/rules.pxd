@@ -1,6 +1,7 @@
 # The rules of an instrument: the prices that orders may have, its bands, its phases, and its day.
 
 from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t
+from libc.string cimport memcpy
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.pool cimport free_row, row_at, take_blank_row, take_row
@@ -26,8 +27,29 @@ cdef inline void delist(State* state, Instrument* instrument) noexcept:
     if _has_sessions(state, instrument):
         clear_statistics(instrument)
     for rule in range(RULES):
-        set_rule(state, instrument, rule, DELISTED if rule == PHASE else 0)
+        set_rule(state, instrument, rule, 0)
+    _remove_from_listed(state, instrument)
     _drop_tick_table(state, instrument)
+    if instrument.rule_row > DELISTED_RULES:
+        free_row(&state.pools.rules, instrument.rule_row)
+    use_rules(state, instrument, DELISTED_RULES)
+
+
+cdef inline void use_rules(State* state, Instrument* instrument, uint32_t slot) noexcept:
+    instrument.rule_row = slot
+    instrument.rules = rules_at(state, slot)
+
+
+cdef inline int own_rules(State* state, uint32_t number) except -1:
+    """Give an instrument a copy of the rules that it shares, if it does; outside a batch."""
+    make_room(state)
+    cdef Instrument* instrument = instrument_at(state, number)
+    cdef uint32_t slot
+    if instrument.rule_row <= DELISTED_RULES:
+        slot = take_row(&state.pools.rules)
+        memcpy(rules_at(state, slot), instrument.rules, sizeof(Rules))
+        use_rules(state, instrument, slot)
+    return 0
 
 
 cdef inline void add_to_listed(State* state, Instrument* instrument) noexcept:

@@ -5,7 +5,9 @@ from libc.stdint cimport INT64_MAX, int8_t, int32_t, int64_t, uint8_t, uint32_t,
 
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Fork, Ladder, Ladders, Level, Place, best_of, level_at
-from matchengine.exchange.kernel.pool cimport Index, Pool, close_index, grow_index, keep_spare_rows, open_pool
+from matchengine.exchange.kernel.pool cimport (
+    Index, Pool, close_index, grow_index, keep_spare_rows, open_pool, take_blank_row,
+)
 from matchengine.exchange.kernel.records cimport *
 
 cdef enum:
@@ -96,7 +98,6 @@ cdef struct Account:
     # The second of the exchange's time in which ``rate`` orders and changes have come.
     int64_t second, rate
 
-# Positions are never removed, so their slots are the order of the snapshot.
 cdef struct Position:
     uint32_t account, instrument
     # Whether all open orders of the account in the instrument refer to this row.  ``open`` adds up those that do.
@@ -119,16 +120,24 @@ cdef struct Position:
     Sum base_fees
     # The account's own fee rates, or NO_OWN_RATE.
     int32_t maker_fee, taker_fee
-    # The next position of the same account.
-    uint32_t older
+    # Its neighbours among the positions of its account, and among all positions, which is the order of the snapshot.
+    uint32_t older, newer, earlier, later
+    uint32_t older_in_instrument
 
 cdef struct Balance:
-    # ``next`` is for a snapshot, which sorts them.
-    uint32_t account, asset, next
-    # The next balance of the same account.
-    uint32_t older
+    uint32_t account, asset
+    # Its neighbours among the balances of its account.
+    uint32_t older, newer
     # ``reserved`` is the part of ``locked`` that withdrawals have.  The rest are the holds of orders.
     uint128_t free, locked, reserved
+    # ``next`` is for a snapshot, which sorts them.
+    uint32_t older_in_asset, next
+
+# Its slot is the number of the asset.
+cdef struct Asset:
+    uint32_t newest_balance
+    # The next released asset that still has balances.
+    uint32_t next_released
 
 # What an instrument trades; ``base`` is 0 if it has no assets.
 cdef struct Assets:
@@ -151,6 +160,13 @@ cdef struct TickTable:
     uint32_t count
     PriceStep steps[MAX_RANGES]
 
+cdef struct Rules:
+    int64_t values[RULES]
+
+# The slots of rules that instruments share: none at all, and none but the phase DELISTED.
+cdef enum:
+    NO_RULES = 0, DELISTED_RULES = 1
+
 cdef struct Statistics:
     int64_t day, open, high, low, volume
 
@@ -171,6 +187,7 @@ cdef struct Instrument:
     uint64_t sequence
     int64_t last_price
     uint32_t oldest_trade, newest_trade, trade_count
+    uint32_t newest_position
     Assets assets
     # Waiting orders by the side of the stops that they are reached with, and those that are not active by their own;
     # the first to be reached first.  Trailing stops by their marks, the first to be passed first.
@@ -179,9 +196,10 @@ cdef struct Instrument:
     Ladder marks[SIDES]
     uint32_t groups[SIDES]
     Statistics statistics
-    int64_t rules[RULES]
-    # A slot, or 0.  A table is as large as the rest of this row, which stays after a delisting.
-    uint32_t tick_table
+    # This row stays after a delisting, so what is large has rows of its own.  ``rules`` points to the values in the
+    # slot ``rule_row``, which a listed instrument does not share.  ``tick_table`` is a slot, or 0.
+    int64_t* rules
+    uint32_t rule_row, tick_table
     # Its neighbours among the instruments that are not delisted.
     uint32_t older, newer
 
@@ -192,7 +210,8 @@ cdef struct Change:
 # Functions that treat all pools alike take this for an array.
 cdef struct Pools:
     Ladders ladders
-    Pool orders, terms, entries, groups, accounts, positions, balances, texts, instruments, tick_tables, trades
+    Pool orders, terms, entries, groups, accounts, positions, balances, assets, texts
+    Pool instruments, rules, tick_tables, trades
     # Of the batch under way: the phases that have begun, and the sequences of instruments before their first reports.
     Pool phases, sequences
 
@@ -305,6 +324,9 @@ cdef struct State:
     int64_t last_turn
     uint32_t first_listed, last_listed, listed_accounts
     uint32_t oldest_text, newest_text
+    uint32_t first_position, last_position
+    # The first of the assets whose balances stay empty for ever.  New balances take their rows.
+    uint32_t first_released
     # The ends of the list of instruments that are not delisted.  A batch looks at no others.
     uint32_t oldest_instrument, newest_instrument
     uint32_t anonymous_instruments
@@ -380,8 +402,16 @@ cdef inline Balance* balance_at(const State* state, uint32_t slot) noexcept:
     return <Balance*> state.pools.balances.rows + slot
 
 
+cdef inline Asset* asset_at(const State* state, uint32_t number) noexcept:
+    return <Asset*> state.pools.assets.rows + number
+
+
 cdef inline Instrument* instrument_at(const State* state, uint32_t number) noexcept:
     return <Instrument*> state.pools.instruments.rows + number
+
+
+cdef inline int64_t* rules_at(const State* state, uint32_t slot) noexcept:
+    return (<Rules*> state.pools.rules.rows + slot).values
 
 
 cdef inline TickTable* tick_table_of(const State* state, const Instrument* instrument) noexcept:
@@ -459,7 +489,16 @@ cdef inline size_t pool_count() noexcept:
 
 cdef inline uint32_t rows_per_unit(const State* state, const Pool* pool) noexcept:
     """The most rows that a unit of work takes from a pool.  The widest rows come one at a time."""
-    return 1 if pool == &state.pools.instruments or pool == &state.pools.tick_tables else ROWS_PER_UNIT
+    if pool == &state.pools.instruments or pool == &state.pools.rules or pool == &state.pools.tick_tables:
+        return 1
+    return ROWS_PER_UNIT
+
+
+cdef inline void point_to_rules(State* state) noexcept:
+    """After the rows of rules have moved."""
+    cdef uint32_t number
+    for number in range(state.pools.instruments.used):
+        instrument_at(state, number).rules = rules_at(state, instrument_at(state, number).rule_row)
 
 
 cdef inline void* extend(Output* output, size_t size) noexcept:
@@ -480,8 +519,10 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.accounts, sizeof(Account))
     open_pool(&pools.positions, sizeof(Position))
     open_pool(&pools.balances, sizeof(Balance))
+    open_pool(&pools.assets, sizeof(Asset))
     open_pool(&pools.texts, sizeof(Text))
     open_pool(&pools.instruments, sizeof(Instrument))
+    open_pool(&pools.rules, sizeof(Rules))
     open_pool(&pools.tick_tables, sizeof(TickTable))
     open_pool(&pools.trades, sizeof(RecentTrade))
     open_pool(&pools.phases, sizeof(Change))
@@ -493,6 +534,9 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
         # Steps of a generator of full period (Knuth's MMIX).
         seed = seed * 6364136223846793005ULL + 1442695040888963407ULL
         state.multipliers[at] = seed | 1
+    _grow(state)
+    take_blank_row(&pools.rules)
+    rules_at(state, DELISTED_RULES)[PHASE] = DELISTED
     return _grow(state)
 
 
@@ -503,6 +547,10 @@ cdef inline int make_room(State* state) except -1:
 
 cdef inline int _grow(State* state) except -1:
     cdef size_t number
+    # The rules come first, so that a later failure leaves no pointer to their old place.
+    keep_spare_rows(&state.pools.rules, rows_per_unit(state, &state.pools.rules))
+    if instrument_at(state, 0).rules != rules_at(state, NO_RULES):
+        point_to_rules(state)
     for number in range(pool_count()):
         keep_spare_rows(pool_at(state, number), rows_per_unit(state, pool_at(state, number)))
     grow_index(&state.orders_by_name, &state.pools.orders)

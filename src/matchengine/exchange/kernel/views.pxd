@@ -156,6 +156,18 @@ cdef inline list held_assets(const State* state, uint32_t account):
     return found
 
 
+cdef inline list holders(const State* state, uint32_t asset):
+    cdef uint32_t slot = asset_at(state, asset).newest_balance if asset < state.pools.assets.used else 0
+    cdef const Balance* balance
+    found = []
+    while slot:
+        balance = balance_at(state, slot)
+        if balance.free != 0 or balance.locked != 0:
+            found.append(account_at(state, balance.account).number)
+        slot = balance.older_in_asset
+    return found
+
+
 cdef inline list position_instruments(const State* state, uint32_t account):
     cdef uint32_t slot = account_at(state, names.find_account(state, account)).newest_position
     found = []

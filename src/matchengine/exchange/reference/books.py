@@ -132,6 +132,12 @@ class ReferenceBooks:
     def replace_instrument(self, instrument: int, units: Ratios, time: int) -> Generator[None, None, bool]:
         return _in_pieces(replace_book(self.state, self.state.books[instrument], units, time))
 
+    def take_positions(self, instrument: int, most: int) -> list[tuple[int, Position]]:
+        positions = self.state.accounts.positions
+        newest_first = (account for account, number in reversed(positions) if number == instrument)
+        accounts = list(islice(newest_first, most))
+        return [(account, positions.pop((account, instrument))) for account in accounts]
+
     def set_recent_trades(self, instrument: int, trades: list[RecentTrade]) -> None:
         self.state.books[instrument].recent_trades = trades.copy()
 
@@ -201,6 +207,13 @@ class ReferenceBooks:
 
     def held_assets(self, account: int) -> list[int]:
         return self.state.funds.held_assets(account)
+
+    def holders(self, asset: int) -> list[int]:
+        return self.state.funds.holders(asset)
+
+    def release_balances(self, asset: int) -> None:
+        for holdings in self.state.funds.balances.values():
+            holdings.pop(asset, None)
 
     def all_balances(self) -> Iterator[tuple[int, int, int, int, int]]:
         for (account, asset), holding in self.state.funds.all_holdings():
@@ -362,6 +375,9 @@ class ReferenceBooks:
 
     def limit(self, account: int, limit: int) -> int:
         return self.state.limit(account, limit)
+
+    def has_positions(self, instrument: int) -> bool:
+        return any(number == instrument for _, number in reversed(self.state.accounts.positions))
 
     def position_instruments(self, account: int) -> list[int]:
         return [instrument for instrument in self.state.books if (account, instrument) in self.state.accounts.positions]

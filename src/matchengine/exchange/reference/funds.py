@@ -55,6 +55,11 @@ class Funds:
         """The assets in which an account has a nonzero balance."""
         return [asset for asset, holding in self.balances.get(account, {}).items() if holding.free or holding.locked]
 
+    def holders(self, asset: int) -> list[int]:
+        """The accounts with a nonzero balance in an asset."""
+        held = ((account, holdings.get(asset)) for account, holdings in self.balances.items())
+        return [account for account, holding in held if holding and (holding.free or holding.locked)]
+
     def balance(self, account: int, asset: int) -> BalancePart:
         """An account's current free and locked balance in an asset."""
         found = self.balances.get(account, {}).get(asset) or Holding()
