@@ -9,6 +9,7 @@ from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
 from matchengine.exchange.levels import (
     ACCOUNT_FEES,
     BALANCES,
+    CLOSING_TIMES,
     CONDITIONS,
     FROZEN_SPOT_ORDERS,
     KEPT_CHOICES,
@@ -27,6 +28,7 @@ from matchengine.exchange.money_codec import (
 )
 from matchengine.exchange.types import (
     A_DAY,
+    MAX_INT64,
     NO_OWN_RATE,
     WHOLE_RATE,
     AttributeFlag,
@@ -37,6 +39,7 @@ from matchengine.exchange.types import (
     MovementKind,
     OrderFlag,
     OrdType,
+    Phase,
     Rule,
     Side,
     TimeInForce,
@@ -221,6 +224,19 @@ class MoneyMarket(Market):
         if engine.level >= FROZEN_SPOT_ORDERS and self.chance.random() < 0.05:
             account = self.pick(engine.frozen_accounts() or self.accounts)
             yield pack_freeze(account, is_frozen=not engine.is_frozen(account)), time
+        if engine.level >= CLOSING_TIMES:
+            yield from ((packed, time) for packed in self._closing_times(engine, time))
+
+    def _closing_times(self, engine, time):
+        """Sets a closing time now and then, and soon moves or removes one that has passed."""
+        pick, instrument = self.pick, self.pick(self.instruments)
+        has_ended = instrument <= len(engine.instruments) and 0 < engine.rule(instrument, Rule.CLOSES_AT) <= engine.time
+        if self.chance.random() > (0.5 if has_ended else 0.06):
+            return
+        soon = min(time + self.pace * pick((1, 2, 3, 5, 9)), MAX_INT64)
+        closes_at = pick((*4 * [soon], 0, 0, pick((-1, 1, min(time, MAX_INT64), MAX_INT64))))
+        phases = [(Rule.PHASE, pick((Phase.CONTINUOUS, Phase.CONTINUOUS, Phase.PRE_OPEN)))] * has_ended
+        yield self._odd_setting(rules_batch((Rule.CLOSES_AT, closes_at), *phases, instrument=instrument))
 
     def _own_rates(self):
         """Batches that set or remove the fee rates of some accounts, whatever orders those have open."""

@@ -458,3 +458,18 @@ def test_a_repair_without_a_stamp_changes_nothing():
     venue = Venue("2027-01-04T11:00", PLAIN)
     venue.engine.execute(REPAIR, 0)
     assert (venue.engine.time, shown(venue.engine.next_end())) == (venue.now, "Mon 04 16:00")
+
+
+@every_build
+def test_no_calendar_opens_a_market_after_its_closing_time(build):
+    venue = Venue("2027-01-04T08:30", PLAIN, build=build)
+    venue.put(rules_batch((Rule.CLOSES_AT, at("2027-01-04T09:01"))))
+    venue.order(BUY, tif=TimeInForce.GTC)
+    venue.order(SELL, tif=TimeInForce.GTC)
+    # The opening was due before the closing time, but there was no leader.
+    venue.now = at("2027-01-04T09:02")
+    venue.put(batch())
+    venue.lead_until("2027-01-06T12:00")
+    assert venue.told == [("Mon 04 09:02", 1, "HALTED")]
+    assert venue.engine.totals() == (0, 2, 0)
+    assert venue.order().reason == Reason.PAST_CLOSING_TIME

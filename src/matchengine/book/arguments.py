@@ -116,6 +116,9 @@ class BookRules(TypedDict, total=False):
     closing_auction_at: SupportsIndex
     #: When trading ends every day, in nanoseconds since midnight, UTC.
     closed_at: SupportsIndex
+    #: The closing time, in any form that ``advance_to`` takes.  The book is then halted, and its orders are cancelled.
+    #: To resume, move or remove this time, and set a ``phase``.
+    closes_at: SupportsIndex | float | datetime | timedelta
 
 
 def word_for(member: IntEnum) -> str:

@@ -9,10 +9,10 @@ from typing import Final
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.core import Core
 from matchengine.book.records import Trade
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting
+from matchengine.exchange.codec import ANSWER_HEADER_BYTES, pack_batch, pack_setting, unpack_batch
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, Rule
+from matchengine.exchange.types import A_DAY, MAX_INT64, CommandType, Phase, Rule
 
 _NOTHING: Final = pack_batch(b"")
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
@@ -50,6 +50,15 @@ def advance[Value](core: Core[Value], goal: int) -> tuple[bytes, list[Trade[Valu
             return b"".join(packed), trades
         if now - idle_since >= IDLE_NS:
             now = idle_since = _skip_idle_days(core, now, goal)
+
+
+def check_phase[Value](core: Core[Value], rules: bytes) -> None:
+    """Raise ValueError if a batch of rules begins a phase after the closing time.  The caller holds the book's lock."""
+    values = {each.setting: each.value for each in unpack_batch(rules)}
+    closes_at = values.get(Rule.CLOSES_AT, core.engine.rule(INSTRUMENT, Rule.CLOSES_AT))
+    ends_halt = values.get(Rule.PHASE, Phase.HALTED) != Phase.HALTED
+    if ends_halt and 0 < closes_at <= core.time:
+        raise ValueError(f"phase: none can begin after closes_at, {closes_at}; give a later closes_at with it, or 0")
 
 
 def _skip_idle_days[Value](core: Core[Value], now: int, goal: int) -> int:

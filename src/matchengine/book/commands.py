@@ -175,6 +175,8 @@ class Commands:
     def _rule_value(self, name: str, value: Any) -> int:
         if name == "phase":
             return parse_choice(name, value, arguments.PHASES)
+        if name == "closes_at":
+            return parse_time(name, value or 0)
         bounds = RULES[Rule[name.upper()]]
         scales = {Unit.TICKS: self.prices, Unit.LOTS: self.quantities, Unit.AMOUNT: self._amounts}
         if bounds.unit in scales:

@@ -241,10 +241,14 @@ class OrderBook(_Generic[Value]):
     # --- rules, time and replays -----------------------------------------------------------
 
     def set_rules(self, **rules: Unpack[BookRules]) -> tuple[Trade[Value], ...]:
-        """Change the given rules, and return any resulting trades, for example when a new ``phase`` ends an auction."""
+        """Change the given rules, and return any resulting trades, for example when a new ``phase`` ends an auction.
+
+        After ``closes_at``, any ``phase`` but "halted" raises ValueError, unless the same call moves that time.
+        """
         core = self.__core
         batch = core.commands.rules(rules)
         with core.lock:
+            clock.check_phase(core, batch)
             _, answer = core.execute_at(batch, core.time)
             return core.trades_in(answer)
 

@@ -1,9 +1,10 @@
 """The valid values of rules and limits, against which both commands and snapshots are checked."""
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from matchengine.exchange import levels
-from matchengine.exchange.types import A_DAY, MAX_INT64, WHOLE_RATE, Limit, Phase, Rule, Unit
+from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, WHOLE_RATE, Limit, Phase, Rule, Unit
 
 #: The highest value of each account-wide limit.
 HIGHEST_LIMITS: Final[dict[int, int]] = {
@@ -68,7 +69,10 @@ RULES: Final[dict[int, RuleValues]] = {
     Rule.DAY_END: RuleValues(level=levels.TRADING_DAYS),
     Rule.CALENDAR: RuleValues(highest=1, level=levels.TRADING_DAYS),
     Rule.END_DAY: RuleValues(highest=1, level=levels.TRADING_DAYS),
+    Rule.CLOSES_AT: RuleValues(level=levels.CLOSING_TIMES),
 }
+#: The rules that only the books set.
+_READ_ONLY_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.DAY_END)
 #: The units of those rules that have one.
 RULE_UNITS: Final = {Rule(rule): values.unit for rule, values in RULES.items() if values.unit}
 
@@ -86,3 +90,18 @@ def is_rule_value(rule: int, value: int, level: int) -> bool:
         return value == 1
     lowest = -WHOLE_RATE if rule == Rule.MAKER_FEE and level >= levels.BALANCES else 0
     return lowest <= value <= RULES[rule].highest
+
+
+def can_set_rule(rule: int, value: int, level: int) -> bool:
+    """Like :func:`is_rule_value`, but only for what a command may set."""
+    is_delisting = rule == Rule.PHASE and value == Phase.DELISTED
+    return rule not in _READ_ONLY_RULES and not is_delisting and is_rule_value(rule, value, level)
+
+
+def can_add_step(steps: Sequence[tuple[int, int]], start: int, step: int) -> bool:
+    """Whether a tick table of (first price, tick size) has room for this range, and may continue with it."""
+    if step <= 0 or len(steps) == MAX_RANGES:
+        return False
+    last_start, last_step = steps[-1] if steps else (-1, 1)
+    is_on_both_steps = start % step == 0 and start % last_step == 0
+    return start > last_start and is_on_both_steps

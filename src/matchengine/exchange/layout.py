@@ -28,7 +28,7 @@ All numbers are little-endian.  A batch is one log entry's payload::
               the same kind, and has the record of a kind-2 answer
     kind 17 : as kind 11, but all of the requests are executed or none; from level 12 on
     kind 18 : a new instrument with its assets, as in :mod:`matchengine.exchange.spot_listing`; from level 12 on;
-              the answer is of the same kind, and has the record of a kind-2 answer
+              with its rules from level 15 on; the answer is of the same kind, and has the record of a kind-2 answer
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64

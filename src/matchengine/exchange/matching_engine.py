@@ -462,17 +462,19 @@ class MatchingEngine(EngineQueries):
         if is_contract and (contract := unpack_listing(body)):
             return (yield from self._list_contract(*contract, index))
         is_spot = kind == layout.KIND_SPOT_LISTING and self._level >= levels.LISTING_WITH_ASSETS
-        if is_spot and (spot := unpack_spot_listing(body)):
-            return (yield from self._list_spot(spot))
+        if is_spot and (spot := unpack_spot_listing(body, self._level)):
+            return (yield from self._list_spot(spot, index))
         return None
 
-    def _list_spot(self, listing: SpotListing) -> Generator[None, None, tuple[int, Reason]]:
+    def _list_spot(self, listing: SpotListing, index: int) -> Generator[None, None, tuple[int, Reason]]:
         assets = self._treasury.assets
-        number, reason = listing.check(self._table, assets, self._books)
+        number, reason = listing.check(self._table, assets, self._books, self.futures.markets, self._level)
         if not reason:
             number, reason = yield from self._define(listing.definition)
-        if not reason:
+        if not reason and listing.naming:
             reason = assets.name(replace(listing.naming, instrument=number), self._table, self._books)
+        if not reason and listing.rules:
+            yield from self._run_ahead(index, listing.rules_batch(number))
         return number, reason
 
     def _define(self, definition: bytes) -> Generator[None, None, tuple[int, Reason]]:

@@ -357,6 +357,9 @@ class Rule(IntEnum):
     CALENDAR = 36
     #: An action rather than a stored rule: setting it to 1 ends the trading day.
     END_DAY = 37
+    #: The closing time, in nanoseconds since the epoch.  The instrument is then halted without an uncrossing, and its
+    #: orders are cancelled.  No other phase can begin until the time is moved or removed.  From level 15 on.
+    CLOSES_AT = 38
 
 
 class Unit(IntEnum):
@@ -605,6 +608,10 @@ class Reason(IntEnum):
     #: with another setting.  For a calendar: it is unknown, in use or outdated, or the exchange has its maximum number
     #: of calendars.
     INVALID_RULE = 53
+    #: The order was cancelled, because its instrument has reached its closing time, ``closes_at``.
+    CLOSING_TIME = 54
+    #: The instrument's closing time has passed, so it accepts no order, and no phase can begin.
+    PAST_CLOSING_TIME = 55
     #: The instrument was delisted, or a change of its definition has given it a new number.
     INSTRUMENT_DELISTED = 57
     #: The instrument cannot be changed or delisted while it has open orders.  For a change of margin type or position

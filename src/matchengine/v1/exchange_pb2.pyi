@@ -225,7 +225,7 @@ FUNDING_KIND_POST_WITHDRAWAL: FundingKind
 FUNDING_KIND_VOID_WITHDRAWAL: FundingKind
 
 class InstrumentRules(_message.Message):
-    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "maker_rebate", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
+    __slots__ = ("phase", "low_price", "high_price", "min_quantity", "max_quantity", "min_amount", "max_amount", "collar", "band", "static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "maker_fee", "taker_fee", "maker_rebate", "pro_rata", "min_share", "top_order", "price_digits", "reprice_post_only", "refresh_seed", "price_steps", "anonymous", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at", "closes_at")
     PHASE_FIELD_NUMBER: _ClassVar[int]
     LOW_PRICE_FIELD_NUMBER: _ClassVar[int]
     HIGH_PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -256,6 +256,7 @@ class InstrumentRules(_message.Message):
     OPENING_AUCTION_AT_FIELD_NUMBER: _ClassVar[int]
     CLOSING_AUCTION_AT_FIELD_NUMBER: _ClassVar[int]
     CLOSED_AT_FIELD_NUMBER: _ClassVar[int]
+    CLOSES_AT_FIELD_NUMBER: _ClassVar[int]
     phase: Phase
     low_price: str
     high_price: str
@@ -286,7 +287,8 @@ class InstrumentRules(_message.Message):
     opening_auction_at: int
     closing_auction_at: int
     closed_at: int
-    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., maker_rebate: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ...) -> None: ...
+    closes_at: int
+    def __init__(self, phase: _Optional[_Union[Phase, str]] = ..., low_price: _Optional[str] = ..., high_price: _Optional[str] = ..., min_quantity: _Optional[str] = ..., max_quantity: _Optional[str] = ..., min_amount: _Optional[str] = ..., max_amount: _Optional[str] = ..., collar: _Optional[str] = ..., band: _Optional[str] = ..., static_band: _Optional[str] = ..., reference_price: _Optional[str] = ..., cancel_beyond_band: _Optional[bool] = ..., auction_time: _Optional[int] = ..., positions: _Optional[bool] = ..., maker_fee: _Optional[int] = ..., taker_fee: _Optional[int] = ..., maker_rebate: _Optional[int] = ..., pro_rata: _Optional[bool] = ..., min_share: _Optional[str] = ..., top_order: _Optional[bool] = ..., price_digits: _Optional[int] = ..., reprice_post_only: _Optional[bool] = ..., refresh_seed: _Optional[int] = ..., price_steps: _Optional[str] = ..., anonymous: _Optional[bool] = ..., continuous_at: _Optional[int] = ..., pre_open_at: _Optional[int] = ..., opening_auction_at: _Optional[int] = ..., closing_auction_at: _Optional[int] = ..., closed_at: _Optional[int] = ..., closes_at: _Optional[int] = ...) -> None: ...
 
 class NewOrder(_message.Message):
     __slots__ = ("cl_ord_id", "symbol", "side", "ord_type", "time_in_force", "price", "quantity", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "partner", "text_id", "trail", "peg", "peg_offset", "floating", "partner_text_id", "take_profit", "activation_price", "amount")
@@ -940,7 +942,7 @@ class AddInstrumentResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., instrument: _Optional[int] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ..., repeated: _Optional[bool] = ...) -> None: ...
 
 class AddSpotInstrumentRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "tick_size", "lot_size", "assets", "relist")
+    __slots__ = ("session_id", "sequence", "acknowledged", "symbol", "tick_size", "lot_size", "assets", "relist", "rules")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -949,6 +951,7 @@ class AddSpotInstrumentRequest(_message.Message):
     LOT_SIZE_FIELD_NUMBER: _ClassVar[int]
     ASSETS_FIELD_NUMBER: _ClassVar[int]
     RELIST_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -957,7 +960,8 @@ class AddSpotInstrumentRequest(_message.Message):
     lot_size: str
     assets: InstrumentAssets
     relist: bool
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., relist: _Optional[bool] = ...) -> None: ...
+    rules: InstrumentRules
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., symbol: _Optional[str] = ..., tick_size: _Optional[str] = ..., lot_size: _Optional[str] = ..., assets: _Optional[_Union[InstrumentAssets, _Mapping]] = ..., relist: _Optional[bool] = ..., rules: _Optional[_Union[InstrumentRules, _Mapping]] = ...) -> None: ...
 
 class DelistInstrumentRequest(_message.Message):
     __slots__ = ("session_id", "sequence", "acknowledged", "symbol")

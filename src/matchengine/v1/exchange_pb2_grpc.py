@@ -56,6 +56,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
                 _registered_method=True)
+        self.AddInstrumentWithRules = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/AddInstrumentWithRules',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
+                _registered_method=True)
         self.ChangeInstrument = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/ChangeInstrument',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.SerializeToString,
@@ -68,6 +73,11 @@ class OrderEntryStub:
                 _registered_method=True)
         self.SetRules = channel.unary_unary(
                 '/matchengine.v1.OrderEntry/SetRules',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.FromString,
+                _registered_method=True)
+        self.SetRulesWithClose = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/SetRulesWithClose',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.FromString,
                 _registered_method=True)
@@ -166,6 +176,14 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AddInstrumentWithRules(self, request, context):
+        """The same with rules, which hold from the first order on. Nodes before version 0.12 would ignore the rules of an
+        AddSpotInstrument, but they refuse this method.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def ChangeInstrument(self, request, context):
         """Gives an instrument without open orders another tick and lot size. An empty size stays as it is. The instrument
         gets a new number, and orders that still name the old one are rejected. See docs/reference/auctions.md.
@@ -183,6 +201,13 @@ class OrderEntryServicer:
 
     def SetRules(self, request, context):
         """Sets rules of an instrument.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def SetRulesWithClose(self, request, context):
+        """The same for rules with closes_at. Nodes before version 0.12 would ignore that field, but they refuse this method.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -295,6 +320,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.SerializeToString,
             ),
+            'AddInstrumentWithRules': grpc.unary_unary_rpc_method_handler(
+                    servicer.AddInstrumentWithRules,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.SerializeToString,
+            ),
             'ChangeInstrument': grpc.unary_unary_rpc_method_handler(
                     servicer.ChangeInstrument,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.AddInstrumentRequest.FromString,
@@ -307,6 +337,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
             ),
             'SetRules': grpc.unary_unary_rpc_method_handler(
                     servicer.SetRules,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.SerializeToString,
+            ),
+            'SetRulesWithClose': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetRulesWithClose,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.SerializeToString,
             ),
@@ -492,6 +527,33 @@ class OrderEntry:
             _registered_method=True)
 
     @staticmethod
+    def AddInstrumentWithRules(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/AddInstrumentWithRules',
+            matchengine_dot_v1_dot_exchange__pb2.AddSpotInstrumentRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AddInstrumentResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
     def ChangeInstrument(request,
             target,
             options=(),
@@ -560,6 +622,33 @@ class OrderEntry:
             request,
             target,
             '/matchengine.v1.OrderEntry/SetRules',
+            matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetRulesWithClose(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/SetRulesWithClose',
             matchengine_dot_v1_dot_exchange__pb2.SetRulesRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.SetRulesResponse.FromString,
             options,

@@ -32,6 +32,7 @@ from matchengine.exchange.codec import (
     pack_definition,
     pack_setting,
     unpack_answer,
+    unpack_listed,
 )
 from matchengine.exchange.futures.command_flow import CommandFlow
 from matchengine.exchange.futures.liquidation import Liquidations
@@ -39,6 +40,7 @@ from matchengine.exchange.grants import TRADER, pack_grants
 from matchengine.exchange.layout import KIND_RULES, KIND_TEXT_ORDERS, KIND_TIME
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_codec import pack_asset, pack_bust, unpack_outcomes
+from matchengine.exchange.spot_listing import RuleSetting, SpotListing
 from matchengine.exchange.types import (
     MAX_AMOUNT_UNITS,
     CommandType,
@@ -507,6 +509,17 @@ def test_a_contract_has_no_auction_band_bust_or_relisting(desk):
     for action in Listing.CHANGE, Listing.DELIST:
         desk.execute(pack_definition(Definition(b"C", 1, 3, 1, 1, action)))
         assert desk.answer[-4] == Reason.NOT_FOR_CONTRACTS
+
+
+def test_a_contract_has_no_closing_time(desk):
+    assert [row.reason for row in set_rule(desk, Rule.CLOSES_AT, 1)] == ["NOT_FOR_CONTRACTS"]
+    assert told(desk.order(1, BUY, "1", "900")) == ["0"]
+
+
+def test_a_contract_is_no_repeat_of_a_spot_listing(desk):
+    listing = SpotListing(desk.engine.instrument(1).pack(), None, rules=(RuleSetting(Rule.CLOSES_AT, 1),))
+    desk.execute(listing.pack())
+    assert unpack_listed(desk.answer) == (0, Reason.DUPLICATE_INSTRUMENT)
 
 
 def test_a_batch_of_spot_orders_goes_straight_to_the_books(desk):

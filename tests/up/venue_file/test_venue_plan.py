@@ -119,6 +119,31 @@ async def test_every_rule_and_limit_reaches_the_exchange_in_its_unit_and_can_be_
         assert "reference_price stays 5.00" in (await at.plan(text)).notes[0]
 
 
+async def test_the_rules_come_with_the_listing(exchange):
+    async with exchange() as at:
+        planned = await at.plan(ACME + 'high_price = "0.99"\ncloses_at = 2200-01-01\n')
+        assert planned.changes[2].text.startswith("list")
+        del planned.changes[3:]
+        await apply(planned)
+        rules = (await at.reader.instrument_status("ACME")).rules
+        assert (rules.high_price, rules.closes_at) == ("0.99", 7_258_118_400 * 10**9)
+
+
+async def test_a_market_that_has_ended_keeps_no_file_from_being_applied(exchange):
+    def ending(time, more=""):
+        return f"{ACME}closes_at = {time}\n{more}\n"
+
+    opened = 'phase = "continuous"'
+    async with exchange() as at:
+        await at.apply(ending("2020-01-01T12:00:00+01:00", opened))
+        assert (await at.reader.instrument_status("ACME")).rules.phase == pb.PHASE_HALTED
+        assert (await at.plan(ACME + opened)).notes == ["instrument ACME: trading has ended at 2020-01-01T11:00:00Z"]
+        assert "--phase continuous` resumes it" in (await at.plan(ending('"never"'))).notes[0]
+        assert await at.apply(ending('"2200-01-01 09:30"', opened)) == [
+            "closes_at 2020-01-01T11:00:00Z -> 2200-01-01T09:30:00Z, phase halted -> continuous"
+        ]
+
+
 @pytest.mark.ci
 async def test_what_the_file_does_not_name_stays(exchange):
     day = '[calendars.DAY]\nphases = ["17:00 day-end"]\n'
@@ -265,7 +290,9 @@ async def test_the_next_run_does_what_an_interrupted_one_has_left(exchange):
             assert [each.text for each in planned.changes] == left
             await planned.changes[0].make(at.client)
             if left.pop(0).startswith("list"):
-                left.remove("base ACME, quote USD, fee_mode quote, max_fee 5")  # the listing has set them
+                # The listing has set the assets and the rules.
+                left.remove("base ACME, quote USD, fee_mode quote, max_fee 5")
+                left.remove("positions true, taker_fee 5")
         assert (await at.apply(text), await at.usd()) == ([], {1: 100})
 
 

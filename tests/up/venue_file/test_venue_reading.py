@@ -37,6 +37,8 @@ MISTAKES = [
     ('pro_rata = "yes"', '7: instruments.ACME.pro_rata: "yes" is not true or false'),
     ('phase = "open"', '7: instruments.ACME.phase: "open" is not one of "continuous", '),
     ('closed_at = "5pm"', "7: instruments.ACME.closed_at: '5pm' is not a time such as 09:30"),
+    ("closes_at = 17:00:00", "7: instruments.ACME.closes_at: '17:00:00' is not a date such as 2030-03-01"),
+    ("closes_at = 1970-01-01", "7: instruments.ACME.closes_at: '1970-01-01' is not in the years 1974 to 2261"),
     ("low_price = 9\nhigh_price = 8", "7: instruments.ACME.low_price: 9 is above the high_price of 8.00"),
     ('price_steps = "0:0.05"\nprice_digits = 3', "8: instruments.ACME.price_digits: 3 takes the place of price_steps"),
     (

@@ -78,6 +78,7 @@ OTHERS = {
     *("static_band", "reference_price", "cancel_beyond_band", "auction_time", "positions", "anonymous", "group"),
     *("maker_fee", "taker_fee", "maker_rebate", "pro_rata", "min_share", "top_order", "reprice_post_only"),
     *("refresh_seed", "continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at"),
+    "closes_at",
 }
 
 

@@ -56,7 +56,7 @@ async def test_rules_are_set_told_and_removed(trading):
         "continuous_at": 9 * HOUR, "pre_open_at": 7 * HOUR, "opening_auction_at": 8 * HOUR,
         "closing_auction_at": 17 * HOUR, "closed_at": 24 * HOUR, "price_digits": 3, "reprice_post_only": True,
         "anonymous": True, "top_order": True, "cancel_beyond_band": True, "static_band": "0.50",
-        "reference_price": "1.00",
+        "reference_price": "1.00", "closes_at": 2**62,
     }  # fmt: skip
     rules["price_steps"] = "0.00:0.05 1.00:0.10"
     assert {*rules, "phase", "refresh_seed", "maker_rebate"} == set(pb.InstrumentRules.DESCRIPTOR.fields_by_name)
@@ -84,6 +84,7 @@ async def test_rules_are_set_told_and_removed(trading):
         ("ACME", {"price_digits": 20}, "price_digits: 20 is not a number from 0 to 19"),
         ("ACME", {"refresh_seed": -1}, "refresh_seed: -1 is not a number from 0"),
         ("ACME", {"auction_time": -1}, "auction_time: -1 is not a number from 0"),
+        ("ACME", {"closes_at": 1_900_000_000}, "closes_at: 1900000000 is before the year 1974; a number counts nano"),
         ("ACME", {"closed_at": 25 * HOUR}, "closed_at: 90000000000000 is not a number from 0 to 86400000000000"),
     ],
     ids=str,

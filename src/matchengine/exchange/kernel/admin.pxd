@@ -57,6 +57,9 @@ cdef inline void turn_back(State* state, int64_t time, int64_t by) noexcept:
         if instrument.rules[AUCTION_END]:
             instrument.rules[AUCTION_END] = max(instrument.rules[AUCTION_END] - by, 1)
         rules.plan(state, instrument)
+        # The closing time may not have been carried out yet.  To do so twice changes nothing.
+        if rules.has_ended(state, instrument):
+            rules.set_rule(state, instrument, DUE, instrument.rules[CLOSES_AT])
 
 
 cdef inline list earlier_timers(const State* state, int64_t by):

@@ -130,8 +130,15 @@ cdef inline uint8_t new_order_as_sent(const State* state, uint32_t account) noex
         return TOO_MANY_ACCOUNTS
     cdef const Instrument* instrument = instrument_at(state, command.instrument)
     if not _fits_phase(state, instrument.rules[PHASE]):
-        return INSTRUMENT_DELISTED if instrument.rules[PHASE] == DELISTED else NOT_IN_THIS_PHASE
+        return _fault_of_phase(state, instrument)
     return 0
+
+
+cdef inline uint8_t _fault_of_phase(const State* state, const Instrument* instrument) noexcept:
+    """The reason for an order that does not fit the phase."""
+    if instrument.rules[PHASE] == DELISTED:
+        return INSTRUMENT_DELISTED
+    return PAST_CLOSING_TIME if rules.has_ended(state, instrument) else NOT_IN_THIS_PHASE
 
 
 cdef inline uint8_t completed_order(State* state, uint32_t account, uint32_t position, bint is_hidden) noexcept:
@@ -454,7 +461,7 @@ cdef inline uint8_t _filters(const State* state) noexcept:
     cdef Command known = state.command
     cdef const Instrument* instrument = instrument_at(state, known.instrument)
     if not _fits_phase(state, instrument.rules[PHASE]):
-        return INSTRUMENT_DELISTED if instrument.rules[PHASE] == DELISTED else NOT_IN_THIS_PHASE
+        return _fault_of_phase(state, instrument)
     # The book gives a pegged order its price, and one with an amount its quantity.
     known.price = 0 if state.attributes.peg else known.price
     known.quantity = 0 if state.attributes.flags & BY_AMOUNT else known.quantity
@@ -676,9 +683,15 @@ cdef inline uint8_t cancel_all(const State* state, uint32_t account) noexcept:
 cdef inline uint8_t set_rule(const State* state) noexcept:
     """A price step is checked later, against those that there are."""
     cdef uint8_t reason = _address(state, False)
-    if not reason and not _is_rule(state, instrument_at(state, state.command.instrument)):
+    if reason:
+        return reason
+    cdef const Instrument* instrument = instrument_at(state, state.command.instrument)
+    if not _is_rule(state, instrument):
         return INVALID_RULE
-    return reason or (INSTRUMENT_DELISTED if _is_delisted(state) else 0)
+    if _is_delisted(state):
+        return INSTRUMENT_DELISTED
+    cdef bint ends_halt = setting(&state.command) == PHASE and setting_value(&state.command) != HALTED
+    return PAST_CLOSING_TIME if ends_halt and rules.has_ended(state, instrument) else 0
 
 
 cdef inline uint8_t set_limit(const State* state, uint32_t account) noexcept:
@@ -712,6 +725,8 @@ cdef inline bint _is_rule(const State* state, const Instrument* instrument) noex
         return fits_assets(instrument, rule, value)
     if rule in (CALENDAR, END_DAY):
         return state.level >= TRADING_DAYS and (value == 1 or (value == 0 and rule == CALENDAR))
+    if rule == CLOSES_AT:
+        return state.level >= CLOSING_TIMES and value >= 0
     if CONTINUOUS_AT <= rule <= CLOSED_AT and value and instrument.rules[CALENDAR]:
         return False
     return rule == PRICE_STEP or 0 <= value <= _max_of(&state.command)

@@ -394,6 +394,8 @@ cdef inline void _set_rule(State* state) noexcept:
             instrument.rules[TOP_BID] = instrument.rules[TOP_ASK] = 0
         if rule >= CONTINUOUS_AT:
             rules.plan(state, instrument)
+        if rule == CLOSES_AT and rules.has_ended(state, instrument):
+            mass_cancel.end_trading(state, instrument)
     elif not rules.add_step(state, instrument, check.step_start(&state.command), value):
         report.rejected(state, INVALID_RULE)
     # The prices of hidden orders may be others now.
@@ -454,7 +456,10 @@ cdef inline void _expire_next(State* state) noexcept:
 
 cdef inline void _go_on_with_day(State* state, Instrument* instrument) noexcept:
     cdef int64_t phase = rules.due_phase(instrument, state.time) if 0 < instrument.rules[DUE] <= state.time else -1
-    if state.level >= SCHEDULED_UNCROSSINGS and rules.is_close_due(state, instrument):
+    # The closing time goes first, or an auction or an opening that an outage has delayed would trade after it.
+    if rules.must_end(state, instrument):
+        mass_cancel.end_trading(state, instrument)
+    elif state.level >= SCHEDULED_UNCROSSINGS and rules.is_close_due(state, instrument):
         _close(state, instrument)
     # The close ends the day by itself, behind its auction.  In no other auction may orders of the day before trade.
     elif 0 < instrument.rules[DAY_END] <= state.time and phase != CLOSED:

@@ -17,6 +17,7 @@ cdef inline void begin(State* state, uint32_t account, uint32_t instrument, uint
     cdef MassCancel* task = &state.mass_cancel
     memset(task, 0, sizeof(MassCancel))
     task.account, task.instrument, task.side = account, instrument, side
+    task.reason = state.cancel_reason
     if account and not instrument:
         task.unsurveyed = account_at(state, account).newest_order
     else:
@@ -27,6 +28,13 @@ cdef inline void begin(State* state, uint32_t account, uint32_t instrument, uint
 cdef inline void end_day(State* state, const Instrument* instrument) noexcept:
     begin(state, 0, instrument.number, 0)
     state.mass_cancel.ends_day = True
+
+
+cdef inline void end_trading(State* state, Instrument* instrument) noexcept:
+    """Carry out the closing time.  It halts, because CLOSED would uncross the book, and schedules would end it."""
+    rules.set_phase(state, instrument, HALTED)
+    begin(state, 0, instrument.number, 0)
+    state.mass_cancel.reason = CLOSING_TIME
 
 
 cdef inline void go_on(State* state) noexcept:
@@ -53,7 +61,7 @@ cdef inline void go_on(State* state) noexcept:
     elif task.account in (0, order.account) and task.side in (0, order.side):
         # The walk comes to the leg by itself.
         book.part(state, order)
-        book.cancel(state, order, state.cancel_reason, state.command.orig_cl_ord_id)
+        book.cancel(state, order, task.reason, state.command.orig_cl_ord_id)
         task.count += 1
     elif task.side == BUY and order.side == SELL and order.kind == DISPLAYED:
         task.order = 0  # only asks follow

@@ -233,8 +233,20 @@ cdef inline void plan(State* state, Instrument* instrument) noexcept:
     cdef int rule
     for rule in range(CONTINUOUS_AT, CLOSED_AT + 1):
         due = lower_of(due, _next_time(instrument.rules[rule], state.time))
+    if not has_ended(state, instrument):
+        due = lower_of(due, instrument.rules[CLOSES_AT])
     set_rule(state, instrument, DUE, due)
     plan_day_end(state, instrument)
+
+
+cdef inline bint has_ended(const State* state, const Instrument* instrument) noexcept:
+    """Whether the closing time has come."""
+    return 0 < instrument.rules[CLOSES_AT] <= state.time
+
+
+cdef inline bint must_end(const State* state, const Instrument* instrument) noexcept:
+    """Whether it is also still to be carried out: after that, DUE is later, or 0."""
+    return has_ended(state, instrument) and 0 < instrument.rules[DUE] <= instrument.rules[CLOSES_AT]
 
 
 cdef inline int64_t due_time(const Instrument* instrument) noexcept:

@@ -21,7 +21,7 @@ cdef enum:
     WINDOW = 32
     # Arrays by side leave their first item unused.
     SIDES = 3
-    RULES = 37
+    RULES = 39
     # In the place of a peg: a market order that waits for the uncrossing, and an order for the closing auction.
     AT_MARKET = 1, FOR_CLOSE = 7
 
@@ -266,6 +266,8 @@ cdef struct MassCancel:
     # 0 stands for all accounts, all instruments, and both sides.
     uint32_t account, instrument
     uint8_t side
+    # The Reason in its reports.
+    uint8_t reason
     bint ends_day
     # How many orders it has canceled, and its next order.
     uint32_t count, order

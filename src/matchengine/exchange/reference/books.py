@@ -190,6 +190,9 @@ class ReferenceBooks:
             if end:
                 book.rules[Rule.AUCTION_END] = max(end - by, 1)
             book.plan(time, state.level)
+            # The closing time may not have been carried out yet.  To do so twice changes nothing.
+            if book.rules.has_ended(time):
+                book.rules[Rule.DUE] = book.rules[Rule.CLOSES_AT]
             yield
 
     # --- money -------------------------------------------------------------------------------

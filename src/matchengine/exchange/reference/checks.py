@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange import levels
-from matchengine.exchange.bounds import HIGHEST_LIMITS, LIMIT_UNITS, OWN_RATES, is_rule_value
+from matchengine.exchange.bounds import HIGHEST_LIMITS, LIMIT_UNITS, OWN_RATES, can_set_rule, is_rule_value
 from matchengine.exchange.codec import Attributes, Conditions
 from matchengine.exchange.fee_rates import is_fee_rate
 from matchengine.exchange.full_reports import SELF_TRADE_BITS
@@ -53,8 +53,7 @@ from matchengine.exchange.types import (
     Trail,
 )
 
-#: The exchange maintains these rules and limits itself: no command may set them.
-_KEPT_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.DAY_END)
+#: The exchange maintains these limits itself: no command may set them.
 _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _ORD_TYPES: Final = frozenset(OrdType)
 _PEGS: Final = frozenset(Peg)
@@ -222,7 +221,10 @@ class Checks:
     def _phase(self, command: DecodedCommand) -> Reason:
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
-        return NO_REASON if self._fits_phase(command) else Reason.NOT_IN_THIS_PHASE
+        if self._fits_phase(command):
+            return NO_REASON
+        has_ended = self._state.books[command.instrument].rules.has_ended(self._state.time)
+        return Reason.PAST_CLOSING_TIME if has_ended else Reason.NOT_IN_THIS_PHASE
 
     def _is_one_too_many(self, account: int) -> bool:
         accounts = self._state.accounts
@@ -620,10 +622,7 @@ class Checks:
             return reason
         if not command.instrument:
             return Reason.UNKNOWN_INSTRUMENT
-        is_delisting = rule == Rule.PHASE and value == Phase.DELISTED
-        if rule in _KEPT_RULES or is_delisting:
-            return Reason.INVALID_RULE
-        if not is_rule_value(rule, value, self._state.level):
+        if not can_set_rule(rule, value, self._state.level):
             return Reason.INVALID_RULE
         book = self._state.books[command.instrument]
         if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and not is_fee_rate(book.assets, value):
@@ -631,7 +630,10 @@ class Checks:
         sets_daily_time = rule in DAILY and value
         if sets_daily_time and book.rules[Rule.CALENDAR]:
             return Reason.INVALID_RULE
-        return Reason.INSTRUMENT_DELISTED if book.rules.is_delisted else NO_REASON
+        if book.rules.is_delisted:
+            return Reason.INSTRUMENT_DELISTED
+        ends_halt = rule == Rule.PHASE and value != Phase.HALTED
+        return Reason.PAST_CLOSING_TIME if ends_halt and book.rules.has_ended(self._state.time) else NO_REASON
 
     def limit(self, command: DecodedCommand) -> Reason:
         """Check a SET_LIMIT."""

@@ -107,7 +107,11 @@ class CommandFlow:
             if rules.due > state.time:
                 break
             book = state.books[rules.instrument]
-            yield from self._phases.pass_time(book)
+            # The closing time goes first, or an auction or an opening that an outage has delayed would trade after it.
+            if rules.must_end(state.time):
+                yield from self._end_trading(DecodedCommand(type=CommandType.CANCEL_ALL), book)
+            else:
+                yield from self._phases.pass_time(book)
             yield from self._triggers.run(book)
             yield
 
@@ -513,12 +517,20 @@ class CommandFlow:
             yield from self._cancel_for_account(command)
 
     def _cancel_for_account(self, command: DecodedCommand) -> Iterator[None]:
-        counts = yield from self._cancel_many(command, self._state.orders_of(command.account))
+        orders = self._state.orders_of(command.account)
+        counts = yield from self._cancel_many(command, orders, self._state.cancel_reason)
         self._reports.all_canceled(command, sum(counts.values()))
         for instrument in sorted(counts):
             yield from self._triggers.run(self._state.books[instrument])
 
-    def _cancel_many(self, command: DecodedCommand, orders: Iterable[Order]) -> Generator[None, None, dict[int, int]]:
+    def _end_trading(self, command: DecodedCommand, book: OrderBook) -> Iterator[None]:
+        """Carry out the closing time.  It halts, because CLOSED would uncross the book, and schedules would end it."""
+        self._matching.set_phase(book, Phase.HALTED)
+        yield from self._cancel_many(replace(command, side=0), book, Reason.CLOSING_TIME)
+
+    def _cancel_many(
+        self, command: DecodedCommand, orders: Iterable[Order], reason: Reason
+    ) -> Generator[None, None, dict[int, int]]:
         """Cancel the orders that match the command's instrument and side; returns their count for each instrument.
 
         Displayed orders are cancelled first, then stops, then hidden orders; see :attr:`~.orders.Order.rank`.
@@ -534,7 +546,7 @@ class CommandFlow:
         for order in (yield from by_rank(wanted)):
             # The other OCO leg has the same instrument and side.  Unlink it, so that this loop cancels it in its turn.
             self._matching.unlink(order)
-            self._cancel(command, self._state.books[order.instrument], order, self._state.cancel_reason)
+            self._cancel(command, self._state.books[order.instrument], order, reason)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
             yield
         return counts
@@ -552,7 +564,7 @@ class CommandFlow:
             return
         book = self._state.books[command.instrument]
         if is_cancel:
-            yield from self._cancel_many(command, book)
+            yield from self._cancel_many(command, book, self._state.cancel_reason)
         else:
             yield from self._set_rule(command, book)
         yield from self._triggers.run(book)
@@ -582,6 +594,8 @@ class CommandFlow:
                 rules[Rule.TOP_ASK] = 0
             if rule >= Rule.CONTINUOUS_AT:
                 book.plan(time, level)
+            if rule == Rule.CLOSES_AT and rules.has_ended(time):
+                yield from self._end_trading(command, book)
 
     def _set_limit(self, command: DecodedCommand) -> Iterator[None]:
         reason = self._checks.limit(command)

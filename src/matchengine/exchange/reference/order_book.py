@@ -321,7 +321,7 @@ class OrderBook:
     def statistics(self, time: int, level: int) -> DaySummary:
         """The statistics of the trading day.
 
-        Without a closing time or calendar, or below the level TRADING_DAYS, that is the UTC day of ``time``.
+        Without a daily close or calendar, or below the level TRADING_DAYS, that is the UTC day of ``time``.
         """
         if self._day == time // A_DAY or self._has_sessions(level):
             return self._statistics
@@ -355,7 +355,7 @@ class OrderBook:
         self.set_statistics(time, after)
 
     def delist(self, level: int) -> None:
-        """Drop all rules, and clear the statistics if the instrument had a closing time or a calendar.
+        """Drop all rules, and clear the statistics if the instrument had a daily close or a calendar.
 
         Without those rules, the statistics are valid only on the UTC day of their last update.  Snapshots do not store
         that day, so a restored node could disagree with the others.

@@ -6,11 +6,12 @@ which prices and quantities an order may have.
 
 from typing import Final, NamedTuple
 
+from matchengine.exchange.bounds import can_add_step
 from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.phases import PHASES
 from matchengine.exchange.reference.orders import BUY, NO_REASON
 from matchengine.exchange.reference.queues import Queues
-from matchengine.exchange.types import A_DAY, MAX_INT64, MAX_RANGES, Phase, Reason, Rule
+from matchengine.exchange.types import A_DAY, MAX_INT64, Phase, Reason, Rule
 
 #: The rules that give the time of day at which a phase begins.
 DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
@@ -78,7 +79,7 @@ class Rules:
 
     @property
     def has_sessions(self) -> bool:
-        """Whether a closing time or a calendar ends the trading day, instead of midnight UTC."""
+        """Whether a daily close or a calendar ends the trading day, instead of midnight UTC."""
         return bool(self[Rule.CLOSED_AT] or self[Rule.CALENDAR])
 
     def _turn(self) -> int:
@@ -106,9 +107,18 @@ class Rules:
         self[Rule.AUCTION_END] = time + duration if ends_by_itself else 0
 
     def plan(self, time: int) -> None:
-        """Schedule the next automatic phase change: the earliest daily time, or the end of a volatility auction."""
+        """Schedule the next automatic phase change: a daily time, a volatility auction's end, or the closing time."""
         daily_times = [self._next_time(rule, time) for rule in DAILY]
-        self[Rule.DUE] = lowest(*daily_times, self[Rule.AUCTION_END])
+        closing_time = 0 if self.has_ended(time) else self[Rule.CLOSES_AT]
+        self[Rule.DUE] = lowest(*daily_times, self[Rule.AUCTION_END], closing_time)
+
+    def has_ended(self, time: int) -> bool:
+        """Whether the closing time has come."""
+        return 0 < self[Rule.CLOSES_AT] <= time
+
+    def must_end(self, time: int) -> bool:
+        """Whether the closing time has come, and is still to be carried out: after that, DUE is later, or 0."""
+        return self.has_ended(time) and 0 < self[Rule.DUE] <= self[Rule.CLOSES_AT]
 
     def plan_day(self, time: int, *, has_day_orders: bool) -> None:
         """Schedule the end of the day: at the daily close if there is one, or else at midnight if there are day orders.
@@ -169,11 +179,7 @@ class Rules:
         if not step and not start:
             self.steps = []
             return True
-        if step <= 0 or len(self.steps) == MAX_RANGES:
-            return False
-        last_start, last_step = self.steps[-1] if self.steps else (-1, 1)
-        is_on_both_steps = start % step == 0 and start % last_step == 0
-        if start <= last_start or not is_on_both_steps:
+        if not can_add_step(self.steps, start, step):
             return False
         self.steps.append((start, step))
         return True

@@ -64,7 +64,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _FUNDER: "Fund FundWithOptions FundConsumingInvalid Bust",
         _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
-        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument SetFees",
+        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument AddInstrumentWithRules SetRulesWithClose SetFees",
     },
     "matchengine.v1.TradingTime": {
         _VIEWER: "Calendars ExchangeTime",

@@ -45,7 +45,9 @@ _NO_ORDERS: Final = (pb.PHASE_HALTED, pb.PHASE_CLOSED, pb.PHASE_DELISTED)
 #: Between two looks at a market that takes no orders, or at a cluster that has failed.
 _RETRY_S: Final = 0.5
 #: Rejections that are no fault of the file.
-_USUAL: Final = frozenset({Reason.NOT_IN_THIS_PHASE.name, Reason.INSUFFICIENT_FUNDS.name})
+_USUAL: Final = frozenset(
+    {Reason.NOT_IN_THIS_PHASE.name, Reason.PAST_CLOSING_TIME.name, Reason.INSUFFICIENT_FUNDS.name}
+)
 _PRICE: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 #: A past or an advance has a turn in each minute of its last two hours; before them, one in five minutes.
 _MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * SECOND_NS for minutes in (1, 120, 5))

@@ -6,7 +6,7 @@ option of the same name means; the command's ``--help`` explains it.
 
 from typing import Final, NamedTuple, get_type_hints
 
-from matchengine.venue.client.arguments import DecimalValue, LimitArguments, RuleArguments
+from matchengine.venue.client.arguments import DAILY_TIMES, DecimalValue, LimitArguments, RuleArguments
 
 
 class Key(NamedTuple):
@@ -43,7 +43,7 @@ def _rule(kind: str, meaning: str = "", default: str = "") -> Key:
 
 
 def _rule_of(name: str, hint: type) -> Key:
-    if name.endswith("_at"):
+    if name in DAILY_TIMES:
         return _rule(_TEXT, "[Daily times](docs/reference/auctions.md#phases) are in UTC, and exclude a calendar.")
     return _rule(_KINDS.get(hint, _TEXT))
 
@@ -204,6 +204,11 @@ INSTRUMENT: Final = KeyTable(
             _TEXT,
             'A phase, such as `"halted"`. Usually omitted, because every `apply` and every start returns the market to '
             "this phase.",
+        ),
+        "closes_at": _rule(
+            "time",
+            'It needs no quotes, and `"never"` removes it. `apply` sets no phase after '
+            "[the closing time](docs/reference/risk.md#the-closing-time).",
         ),
         "positions": _rule(_FLAG, default="`true`"),
         "price_steps": _rule(_TEXT),

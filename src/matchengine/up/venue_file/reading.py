@@ -55,9 +55,11 @@ from matchengine.util.times import SECOND_NS
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
     ASSET_OPTIONS,
+    DAILY_TIMES,
     RULE_RANGES,
     PhaseName,
     RuleArguments,
+    closing_time_ns,
     duration_ns,
     phase_of,
     ranked_accounts,
@@ -500,13 +502,19 @@ def _rule(table: TomlTable, key: str) -> Any:
         return table.whole(key, *RULE_RANGES[key], unit=_UNITS.get(key, "")) * (
             SECOND_NS if key == "auction_time" else 1
         )
-    if key.endswith("_at"):
-        text = table.text(key)
-        try:
-            return time_of_day_ns(text)
-        except ValueError as error:
-            raise table.mistake(key, str(error)) from None
+    if key == "closes_at":
+        # TOML has dates of its own, which need no quotes.
+        return _time(table, key, closing_time_ns, str(table.values[key]))
+    if key in DAILY_TIMES:
+        return _time(table, key, time_of_day_ns, table.text(key))
     return table.flag(key) if _RULES[key] is bool else table.decimal(key)
+
+
+def _time(table: TomlTable, key: str, parse: Callable[[str], int], text: str) -> int:
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise table.mistake(key, str(error)) from None
 
 
 def _check_together(table: TomlTable, rules: dict[str, Any]) -> None:
@@ -517,7 +525,7 @@ def _check_together(table: TomlTable, rules: dict[str, Any]) -> None:
     if rules.get("price_steps") and rules.get("price_digits"):
         raise table.wrong("price_digits", "takes the place of price_steps; keep one of the two")
     for key, value in rules.items():
-        if key.endswith("_at") and value and table.values.get("calendar"):
+        if key in DAILY_TIMES and value and table.values.get("calendar"):
             raise table.wrong(key, "is a daily time, which cannot be combined with a calendar; keep one of the two")
         if key in _FEES and value and "base" not in table and not rules.get("positions"):
             raise table.wrong(key, "is charged only with base and quote, or with positions = true")

@@ -19,9 +19,9 @@ from matchengine.exchange.decimals import FORMATTERS, format_mark, format_units
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, unpack_listing
 from matchengine.exchange.grants import unpack_grants
-from matchengine.exchange.instruments import Instrument
+from matchengine.exchange.instruments import Instrument, parse_definition
 from matchengine.exchange.movements import movements
-from matchengine.exchange.spot_listing import unpack_spot_listing
+from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.types import (
     NO_OWN_RATE,
     OPERATOR_FUTURES_COMMANDS,
@@ -35,6 +35,7 @@ from matchengine.exchange.types import (
     Rule,
     Unit,
 )
+from matchengine.venue.client.arguments import closing_time_text
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import Assets
@@ -162,8 +163,7 @@ class CommandWords:
                 definition, _ = listing
                 yield _listing(command[: codec.BATCH_HEADER_BYTES] + definition, "contract")
             case layout.KIND_SPOT_LISTING if spot := unpack_spot_listing(body):
-                listed = _listing(command[: codec.BATCH_HEADER_BYTES] + spot.definition, "instrument")
-                yield f"{listed}, to {self._trading(spot.naming)}"
+                yield self._spot_listing(command[: codec.BATCH_HEADER_BYTES], spot)
             case layout.KIND_RULES if len(body) == count * codec.COMMAND_BYTES:
                 yield from self._settings([*codec.unpack_commands(body)])
             case layout.KIND_GRANTS if grants := unpack_grants(command, count):
@@ -174,6 +174,16 @@ class CommandWords:
                 yield from _calendar(body, count)
             case layout.KIND_TIME:
                 yield "set the exchange's time back to the clocks"
+
+    def _spot_listing(self, header: bytes, listing: SpotListing) -> str:
+        text = _listing(header + listing.definition, "instrument")
+        if listing.naming:
+            text += f", to {self._trading(listing.naming)}"
+        if listing.rules:
+            instrument = parse_definition(listing.definition, 0)
+            details = (_rule_words(instrument, Rule(each.rule), each.value) for each in listing.rules)
+            text += f", with the rules {', '.join(details)}"
+        return text
 
     def _full_reports(self) -> Iterator[FullReport]:
         return unpack_full_reports(self._reports or b"")
@@ -186,11 +196,6 @@ class CommandWords:
 
     def _asset(self, number: int) -> str:
         return self._assets[number].symbol if number in self._assets else f"asset {number}"
-
-    def _value(self, instrument: int, unit: Unit | None, value: int) -> str:
-        if unit and instrument in self._instruments and value > 0:
-            return FORMATTERS[unit](self._instruments[instrument], value)
-        return str(value)
 
     # --- rules and limits ------------------------------------------------------------------
 
@@ -220,7 +225,7 @@ class CommandWords:
         if limit in OWN_RATES:
             rate = "cleared" if record.value == NO_OWN_RATE else record.value
             return _Setting(f"set fees of {account}{where}: ", f"{_words(limit)} {rate}")
-        value = self._value(record.instrument, LIMIT_UNITS.get(limit), record.value)
+        value = _value(self._instruments.get(record.instrument), LIMIT_UNITS.get(limit), record.value)
         return _Setting(f"set limits of {account}{where}: ", f"{_words(limit)} {value}")
 
     def _rule_setting(self, record: codec.CommandRecord) -> _Setting:
@@ -229,12 +234,8 @@ class CommandWords:
         if rule == Rule.PHASE:
             phase = Phase(record.value)
             return _Setting("halt " if phase == Phase.HALTED else f"begin the phase {_words(phase)} in ", symbol)
-        prefix = f"set rules of {symbol}: "
-        if rule == Rule.REFRESH_SEED:
-            return _Setting(prefix, _words(rule))  # whoever knows the seed can tell what icebergs hide
-        unit = Unit.TICKS if rule == Rule.PRICE_STEP else RULE_UNITS.get(rule)
-        value = self._value(record.instrument, unit, record.value)
-        return _Setting(prefix, f"{_words(rule)} {value}")
+        detail = _rule_words(self._instruments.get(record.instrument), rule, record.value)
+        return _Setting(f"set rules of {symbol}: ", detail)
 
     def _futures_setting(self, record: codec.CommandRecord) -> _Setting:
         if record.type == FuturesCommand.SET_EXEMPT:
@@ -343,3 +344,20 @@ def _calendar(body: bytes, instruments: int) -> Iterator[str]:
         yield f"let {instruments} {noun} follow {followed}"
     elif action != CalendarAction.EXTEND:
         yield f"{action.name.lower()} calendar {name}"
+
+
+def _value(instrument: Instrument | None, unit: Unit | None, value: int) -> str:
+    if unit and instrument and value > 0:
+        return FORMATTERS[unit](instrument, value)
+    return str(value)
+
+
+def _rule_words(instrument: Instrument | None, rule: Rule, value: int) -> str:
+    if rule == Rule.REFRESH_SEED:
+        return _words(rule)  # whoever knows the seed can tell what icebergs hide
+    if rule == Rule.PHASE:
+        return f"{_words(rule)} {_words(Phase(value))}"
+    if rule == Rule.CLOSES_AT:
+        return f"{_words(rule)} {closing_time_text(value)}"
+    unit = Unit.TICKS if rule == Rule.PRICE_STEP else RULE_UNITS.get(rule)
+    return f"{_words(rule)} {_value(instrument, unit, value)}"

@@ -32,6 +32,7 @@ from matchengine.venue.client.arguments import (
     LimitsChange,
     RuleArguments,
     decimal_text,
+    rules_message,
     whole_number,
     with_decimal_texts,
 )
@@ -46,6 +47,15 @@ _MAX_CALL_BYTES: Final = MAX_REQUEST_BYTES - 1024
 _ORDER_ENTRY: Final = pb.DESCRIPTOR.services_by_name["OrderEntry"]
 _TRADING_TIME: Final = trading_time_pb2.DESCRIPTOR.services_by_name["TradingTime"]
 _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
+#: The rule behind each reason for which a setting can be refused, where its name does not tell.
+_RULES_OF_SETTINGS: Final = {
+    "NOT_FOR_CONTRACTS": (
+        "a contract can only be halted, and have price limits, a maximum quantity, a collar and anonymity"
+    ),
+    "PAST_CLOSING_TIME": (
+        "no phase can begin after closes_at, but any other rules were set; give a later closes_at with the phase"
+    ),
+}
 
 
 class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
@@ -65,23 +75,35 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         fee_mode: Literal["quote", "received"] = "quote",
         max_fee: int = 0,
         relist: bool = False,
+        **rules: Unpack[RuleArguments],
     ) -> pb.AddInstrumentResponse:
         """Create an instrument and return the response, whose ``reason`` is set if the exchange refused.
 
         With ``base`` and ``quote``, the instrument has its assets from the start; :meth:`set_assets` describes them and
-        the fee arguments.  Such a call is safe to repeat: ``repeated`` is set if the instrument is listed on these
-        terms, and a delisted symbol is refused unless you pass ``relist``.  Raises RefusedError for an invalid value.
+        the fee arguments.  ``rules`` are the keywords of :meth:`set_rules`, such as ``closes_at``, and hold from the
+        first order on.  Raises RefusedError for an invalid value, and lists nothing then.
+
+        A call with assets or rules is safe to repeat.  If the instrument is listed with these sizes and assets,
+        ``repeated`` is set, and its rules stay as they are.  A delisted symbol is refused unless you pass ``relist``.
         """
         plain = _definition(symbol, tick_size, lot_size)
         assets = _assets(base, quote, fee_account, fee_mode, max_fee)
-        if assets == pb.InstrumentAssets():
+        message = rules_message(rules)
+        has_assets = assets != pb.InstrumentAssets()
+        has_rules = bool(message.ListFields())
+        if not has_assets and not has_rules:
             return await self._define("AddInstrument", plain)
-        if not (base and quote):
+        if has_assets and not (base and quote):
             raise ValueError(f"base and quote: {base!r} and {quote!r} are not two assets; give both")
         request = pb.AddSpotInstrumentRequest(
-            symbol=symbol, tick_size=plain.tick_size, lot_size=plain.lot_size, assets=assets, relist=relist
+            symbol=symbol,
+            tick_size=plain.tick_size,
+            lot_size=plain.lot_size,
+            assets=assets if has_assets else None,
+            relist=relist,
+            rules=message if has_rules else None,
         )
-        return await self._define("AddSpotInstrument", request)
+        return await self._define("AddInstrumentWithRules" if has_rules else "AddSpotInstrument", request)
 
     async def change_instrument(
         self, symbol: str, tick_size: DecimalValue = "", lot_size: DecimalValue = ""
@@ -124,13 +146,11 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         """Set an instrument's rules.  ``""`` removes a price, a quantity or a notional, and 0 removes any other rule.
 
         A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
-        the instrument.  Raises RefusedError for an invalid value.
+        the instrument.  Raises RefusedError for an invalid value, and for a new phase after the closing time.
         """
-        fields = with_decimal_texts(rules)
-        if (rules.get("maker_fee") or 0) < 0:
-            fields["maker_rebate"] = -fields.pop("maker_fee")
-        request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
-        await self._set("SetRules", request, f"rules of {symbol}")
+        request = pb.SetRulesRequest(symbol=symbol, rules=rules_message(rules), cancel_orders=cancel_orders)
+        method = "SetRulesWithClose" if request.rules.HasField("closes_at") else "SetRules"
+        await self._set(method, request, f"rules of {symbol}")
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set an account's limits in one instrument or in all.
@@ -145,9 +165,8 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
 
     async def _set(self, method: str, request: Any, what: str) -> None:
         response = await self._unary_call(method, request, f"the {what} may still be set")
-        if response.reason == "NOT_FOR_CONTRACTS":
-            rule = "a contract can only be halted, and have price limits, a maximum quantity, a collar and anonymity"
-            raise RefusedError(f"{what}: {response.reason}: {rule}")
+        if response.reason in _RULES_OF_SETTINGS:
+            raise RefusedError(f"{what}: {response.reason}: {_RULES_OF_SETTINGS[response.reason]}")
         if response.reason:
             raise RefusedError(f"{what}: {response.reason}")
 

@@ -3,7 +3,7 @@
 import operator
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from numbers import Integral
 from typing import Any, Final, Literal, Required, TypedDict, cast, get_type_hints
@@ -12,7 +12,7 @@ from matchengine.exchange.bounds import RULES
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import account_range
 from matchengine.exchange.types import Rule
-from matchengine.util.times import EPOCH
+from matchengine.util.times import EPOCH, from_ns
 from matchengine.v1 import exchange_pb2 as pb
 
 #: A price, a quantity or an amount, such as "99.95".  An int counts whole units, and never ticks or lots.
@@ -31,6 +31,10 @@ RULE_RANGES: Final = {
     "maker_fee": (-RULES[Rule.MAKER_FEE].highest, RULES[Rule.MAKER_FEE].highest),
     **{rule.name.lower(): (0, RULES[rule].highest) for rule in (Rule.TAKER_FEE, Rule.PRICE_DIGITS, Rule.REFRESH_SEED)},
 }
+#: The rules that are a time of day.
+DAILY_TIMES: Final = ("continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
+#: A closing time in an earlier year is a number in another unit than nanoseconds, and a later one exceeds 64 bits.
+CLOSING_YEARS: Final = range(1974, 2262)
 #: The arguments of ``set_assets``.
 ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
@@ -181,6 +185,9 @@ class RuleArguments(WrittenRules, total=False):
     closing_auction_at: int
     #: When trading ends every day, in nanoseconds since midnight, UTC.
     closed_at: int
+    #: The closing time: a datetime with a time zone, or nanoseconds since the epoch.  The instrument is then halted,
+    #: and its orders are cancelled.  To resume, move or remove this time, and set a ``phase``.
+    closes_at: Time
 
 
 class LimitArguments(TypedDict, total=False):
@@ -311,6 +318,25 @@ def time_of_day_ns(text: str) -> int:
     return (seconds or _UNITS_S["d"]) * 10**9
 
 
+def closing_time_ns(text: str) -> int:
+    """Nanoseconds since the epoch of a date with an optional time, in UTC unless it has an offset; 0 for ``never``."""
+    if text == "never":
+        return 0
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        examples = "2030-03-01, 2030-03-01T18:00 or 2030-03-01T18:00+01:00"
+        raise ValueError(f"{text[:40]!r} is not a date such as {examples}, nor `never`") from None
+    if time.year not in CLOSING_YEARS:
+        raise ValueError(f"{text[:40]!r} is not in the years {CLOSING_YEARS[0]} to {CLOSING_YEARS[-1]}")
+    return time_ns("", time if time.tzinfo else time.replace(tzinfo=UTC))
+
+
+def closing_time_text(closes_at: int) -> str:
+    """The argument of :func:`closing_time_ns`, to a microsecond."""
+    return from_ns(closes_at).isoformat().replace("+00:00", "Z") if closes_at else "never"
+
+
 def set_client_id(message: Any, prefix: str, name: int | str) -> None:
     """Set a client order id, which is a number or a text."""
     field = "text_id" if isinstance(name, str) else "cl_ord_id"
@@ -357,6 +383,16 @@ def with_decimal_texts(arguments: Mapping[str, object]) -> dict[str, Any]:
         name: decimal_text(name, value) if name in _DECIMAL_SETTINGS and value is not None else value
         for name, value in arguments.items()
     }
+
+
+def rules_message(rules: Mapping[str, Any]) -> pb.InstrumentRules:
+    """The message for the keywords of :class:`RuleArguments`."""
+    fields = with_decimal_texts(rules)
+    if (rules.get("maker_fee") or 0) < 0:
+        fields["maker_rebate"] = -fields.pop("maker_fee")
+    if rules.get("closes_at") is not None:
+        fields["closes_at"] = whole_number("closes_at", time_ns("closes_at", rules["closes_at"]), bits=63)
+    return pb.InstrumentRules(**fields)
 
 
 def whole_number(field: str, value: Any, bits: int = 32) -> int:

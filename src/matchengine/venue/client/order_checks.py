@@ -108,6 +108,7 @@ def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:
 
 def _set_rules(rules: Rules, typed: pb.InstrumentRules, instrument: Instrument) -> None:
     rules[Rule.PHASE] = typed.phase
+    rules[Rule.CLOSES_AT] = typed.closes_at
     for field, value in typed.ListFields():
         if field.number in RULE_UNITS:
             rules[field.number] = PARSERS[RULE_UNITS[Rule(field.number)]](instrument, value)[0]

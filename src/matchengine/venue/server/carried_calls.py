@@ -45,11 +45,13 @@ def _methods(**names: str) -> frozenset[str]:
 
 #: These change the instruments, by which the leader packs orders.
 _LISTINGS: Final = _methods(
-    OrderEntry="AddInstrument AddSpotInstrument ChangeInstrument DelistInstrument", Futures="ListContract"
+    OrderEntry="AddInstrument AddSpotInstrument AddInstrumentWithRules ChangeInstrument DelistInstrument",
+    Futures="ListContract",
 )
 #: These change something by which the leader checks or packs other calls.
 _DEFINITIONS: Final = _LISTINGS | _methods(
-    OrderEntry="AddAsset SetAssets SetRules", TradingTime="SetCalendar AssignCalendar RemoveCalendar RepairTime"
+    OrderEntry="AddAsset SetAssets SetRules SetRulesWithClose",
+    TradingTime="SetCalendar AssignCalendar RemoveCalendar RepairTime",
 )
 #: These read what any earlier command may change: the orders of a trade, and the exchange's time.
 _AFTER_ALL: Final = _methods(OrderEntry="Bust", TradingTime="RepairTime")

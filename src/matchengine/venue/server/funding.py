@@ -22,6 +22,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import ReportQuery
+from matchengine.venue.server.instrument_rules import check_fees, check_price_digits, parse_rules
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.typed_values import check_name
 from matchengine.venue.typed_records import reason_name, shortfall_text
@@ -127,8 +128,14 @@ def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.Instr
 
 
 def pack_spot_listing(engine: MatchingEngine, instrument: Instrument, request: pb.AddSpotInstrumentRequest) -> bytes:
-    """The batch that lists an instrument with its assets."""
-    return SpotListing(instrument.pack(), _parse_naming(engine, instrument, request.assets), request.relist).pack()
+    """The batch that lists an instrument with its assets, its rules or both."""
+    has_rules = bool(request.rules.ListFields())
+    has_assets = request.HasField("assets") or not has_rules
+    naming = _parse_naming(engine, instrument, request.assets) if has_assets else None
+    check_fees(naming, request.rules)
+    check_price_digits((), request.rules)
+    rules = parse_rules(instrument, request.rules) if has_rules else ()
+    return SpotListing(instrument.pack(), naming, request.relist, rules).pack()
 
 
 def _parse_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> AssetNaming:

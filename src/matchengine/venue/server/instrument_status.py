@@ -151,7 +151,11 @@ def _wire_assets(engine: MatchingEngine, instrument: Instrument) -> pb.Instrumen
 
 
 def _phase_ends(engine: MatchingEngine, number: int) -> int:
-    return min(filter(None, (engine.rule(number, Rule.DUE), engine.calendars.next_phase(number))), default=0)
+    due = engine.rule(number, Rule.DUE)
+    # A halt goes on after the closing time.
+    if engine.rule(number, Rule.PHASE) == Phase.HALTED and due == engine.rule(number, Rule.CLOSES_AT):
+        due = 0
+    return min(filter(None, (due, engine.calendars.next_phase(number))), default=0)
 
 
 def status_of(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentStatusResponse:

@@ -63,7 +63,13 @@ _EVER: Final = 1
 _OPEN: Final = (chr(OrdStatus.NEW), chr(OrdStatus.PARTIALLY_FILLED))
 #: The engine also counts why accepted orders have ended.  These reasons are not rejects.
 _ENDINGS: Final = frozenset(
-    (*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND, Reason.LIQUIDATED, Reason.POSITION_CLOSED)
+    (
+        *range(Reason.IOC_REMAINDER, Reason.AUCTION + 1),
+        Reason.BEYOND_BAND,
+        Reason.CLOSING_TIME,
+        Reason.LIQUIDATED,
+        Reason.POSITION_CLOSED,
+    )
 )
 
 

@@ -61,7 +61,7 @@ def _named_by_operator(command: bytes) -> tuple[list[int], list[int]]:
         case layout.KIND_RULES if len(body) % codec.COMMAND_BYTES == 0:
             return [each.instrument for each in codec.unpack_commands(body)], []
         case layout.KIND_SPOT_LISTING if listing := unpack_spot_listing(body):
-            return [], [listing.naming.base, listing.naming.quote]
+            return [], [listing.naming.base, listing.naming.quote] if listing.naming else []
         case layout.KIND_INSTRUMENT_ASSETS:
             naming = money_codec.unpack_naming(body)
             return [naming.instrument], [naming.base, naming.quote]

@@ -101,6 +101,7 @@ _REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
     "INVALID_TIME_IN_FORCE": (-1115, "Invalid timeInForce."),
     "INVALID_EXPIRE_TIME": (-1115, "Invalid goodTillDate."),
     "NOT_IN_THIS_PHASE": (-1013, "Market is closed."),
+    "PAST_CLOSING_TIME": (-1013, "Market is closed."),
     "NO_PRICE_FOR_PEG": (-1112, "No orders on book for symbol."),
     "PRICE_MALFORMED": (-1100, "Illegal characters found in parameter 'pegOffsetAmount'."),
     "PRICE_TOO_PRECISE": _PRICE_FILTER,
