@@ -84,5 +84,6 @@ def test_every_reason_for_a_rejection_has_words_even_without_facts():
     }
     # The node has the words for these.
     of_money = {reason.name for reason in Reason if Reason.UNKNOWN_ASSET <= reason <= Reason.TOO_MANY_FREEZES}
-    expected = {*of_programs, *of_money, "TOO_MANY_GRANTS", "INVALID_CONTRACT"}
+    of_redemptions = {"ASSET_IN_USE", "WITHDRAWALS_ARE_OPEN", "OTHER_TERMS"}
+    expected = {*of_programs, *of_money, *of_redemptions, "TOO_MANY_GRANTS", "INVALID_CONTRACT"}
     assert without_words == expected - {"INVALID_AMOUNT", "ACCOUNT_FROZEN"}

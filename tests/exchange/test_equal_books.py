@@ -126,6 +126,7 @@ def test_the_histories_reach_every_report_about_an_order():
     of_definitions = {"DUPLICATE_INSTRUMENT", "INVALID_INSTRUMENT", "ORDERS_ARE_OPEN", "UNITS_DO_NOT_FIT"}
     of_millions = {"TOO_MANY_ACCOUNTS", "TOO_MANY_INSTRUMENTS", "TOO_MANY_GRANTS"}
     of_the_treasury = {each.name for each in Reason if Reason.UNKNOWN_ASSET <= each <= Reason.TOO_MANY_FREEZES}
+    of_the_treasury |= {each.name for each in Reason if Reason.ASSET_RETIRED <= each <= Reason.OTHER_TERMS}
     of_the_clearing_house = {each for each in Reason if Reason.INSUFFICIENT_MARGIN <= each <= Reason.NO_MARK}
     missing = set(Reason) - of_the_clearing_house - {reason for _, reason in seen}
     assert {reason.name for reason in missing} <= of_gateways | of_definitions | of_millions | of_the_treasury

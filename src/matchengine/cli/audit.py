@@ -9,10 +9,10 @@ from typing import Annotated, Final
 import msgspec
 from cyclopts import Parameter
 
-from matchengine.cli.backup import progress
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.progress import progress
 from matchengine.cli.show import moment
 from matchengine.cli.times import OptionalTime
 from matchengine.errors import RefusedError

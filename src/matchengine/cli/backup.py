@@ -14,12 +14,11 @@ from typing import Annotated, BinaryIO, Final
 import grpc
 import msgspec
 from cyclopts import Parameter, Token
-from rich.console import Console
-from rich.progress import Progress
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
+from matchengine.cli.progress import progress
 from matchengine.errors import NewerVersionError, RefusedError, StorageError
 from matchengine.replication.backends.backup_restore import OpenBackup, checked_backup
 from matchengine.replication.client.admin import Admin
@@ -208,15 +207,6 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, journal
         reasons = "; ".join(f"{address}: {reason}" for address, reason in failures.items())
         raise RefusedError(f"no node gives its journal: {reasons}")
     return status_message(journal, index)
-
-
-@contextmanager
-def progress(text: str) -> Iterator[Callable[[int, int | None], None]]:
-    """A function that shows how much is done of how much, if stderr is a terminal."""
-    console = Console(stderr=True)
-    with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
-        task = bar.add_task(text, total=None)
-        yield lambda done, total: bar.update(task, completed=done, total=total)
 
 
 def restore(

@@ -9,6 +9,7 @@ from rich.table import Column, Table
 from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, parse_accounts, whole
+from matchengine.cli.progress import progress
 from matchengine.cli.show import console, to_json
 from matchengine.errors import FundingError
 from matchengine.exchange.grants import LAST_ACCOUNT
@@ -36,7 +37,7 @@ _Number = Annotated[
 _Holder = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
 _Reservation = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
 
-assets = App(name="asset", help="Create and list assets, and show their totals.", result_action="return_value")
+assets = App(name="asset", help="Create, list and redeem assets, and show their totals.", result_action="return_value")
 withdrawals = App(name="withdraw", result_action="return_value")
 
 
@@ -113,6 +114,62 @@ def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Jso
     if found.frozen_accounts:
         print("frozen accounts:", *found.frozen_accounts)
     return Exit.OK
+
+
+@assets.command
+def redeem(
+    asset: str,
+    price: str,
+    currency: str,
+    /,
+    *,
+    payer: Annotated[int, whole(0, LAST_ACCOUNT)],
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """End an asset's markets, pay every holder, destroy the units and retire the asset. This cannot be undone.
+
+    Example: `matchengine asset redeem YES 1.00 USD --payer 900`
+
+    The exit code is 1 if the exchange refuses, and then nothing has changed. Otherwise the redemption finishes even if
+    you interrupt the command. Repeat it to see the progress or the outcome.
+
+    Parameters
+    ----------
+    asset
+        The symbol of the asset that ends.
+    price
+        The payment for each whole unit, as a decimal number. With 0, the asset lapses.
+    currency
+        The symbol of the asset in which holders are paid.
+    payer
+        The account that pays the holders.
+
+    """
+    with progress(f"redeeming {printable(asset)}") as show:
+
+        def on_progress(status: pb.RedemptionStatus) -> None:
+            units, left = (int(each.replace(".", "")) for each in (status.units, status.units_left))
+            show(units - left, units)
+
+        done = with_client(
+            addresses,
+            tls,
+            lambda client: client.redeem(asset, price, currency, payer, on_progress=on_progress),
+            name="money",
+        )
+    print(to_json(done) if json else printable(_redeemed(done)))
+    return Exit.OK
+
+
+def _redeemed(done: pb.RedemptionStatus) -> str:
+    holders = f"{done.holders} holder{'' if done.holders == 1 else 's'}"
+    text = (
+        f"redeemed {done.units} {done.asset} at {done.price} {done.currency}: "
+        f"account {done.payer} paid {done.paid} {done.currency} to {holders}"
+    )
+    return f"done before: {text}" if done.repeated else text
 
 
 def balances(

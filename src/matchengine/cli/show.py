@@ -103,7 +103,9 @@ def _movement_line(report: pb.Report) -> str:
     change, balance = report.change, report.balances[0]
     kind = _words(pb.ChangeKind.Name(change.kind).removeprefix("CHANGE_KIND_"))
     moved = f"{change.amount} {balance.asset}"
-    if change.kind != pb.CHANGE_KIND_FUTURES_TRANSFER:
+    if change.kind == pb.CHANGE_KIND_REDEMPTION:
+        moved += f", of {change.source}"
+    elif change.kind != pb.CHANGE_KIND_FUTURES_TRANSFER:
         moved += f", {change.source} {change.number}" if change.source else f", trade {report.trade_id}"
     return f"{kind:<15} {moved}  free {balance.free}, locked {balance.locked}"
 

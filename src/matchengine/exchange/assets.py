@@ -12,7 +12,7 @@ from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_
 from matchengine.exchange.instruments import Instrument, InstrumentTable
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, pack_name, unpack_asset
-from matchengine.exchange.queries import Asset, InstrumentAssets
+from matchengine.exchange.queries import Asset, InstrumentAssets, Redemption
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
 #: The highest asset number at the newest level.
@@ -37,8 +37,12 @@ class AssetTable:
     def __init__(self) -> None:
         self._all: list[Asset] = []
         self._by_symbol: dict[str, Asset] = {}
-        #: Deposits less posted withdrawals, by asset number.  Every asset has an entry.
+        #: Deposits less posted withdrawals and redeemed units, by asset number.  Every asset has an entry.
         self.totals: dict[int, int] = {}
+        #: The redemption of each retired asset, by asset number, the oldest first.
+        self.redemptions: dict[int, Redemption] = {}
+        #: The listed instruments in which an asset is the base or the quote, if there are any.
+        self._markets: dict[int, set[int]] = {}
 
     def all(self) -> Sequence[Asset]:
         """Every asset, without a copy; number n is at position n - 1."""
@@ -67,6 +71,26 @@ class AssetTable:
 
     # --- instruments -------------------------------------------------------------------------
 
+    def markets(self, asset: int) -> list[int]:
+        """The listed instruments in which an asset is the base or the quote, in rising order."""
+        return sorted(self._markets.get(asset, ()))
+
+    def add_market(self, instrument: int, named: InstrumentAssets) -> None:
+        """Note that a listed instrument has these assets."""
+        for asset in named.base, named.quote:
+            self._markets.setdefault(asset, set()).add(instrument)
+
+    def remove_market(self, instrument: int, named: InstrumentAssets) -> None:
+        """Note that an instrument with these assets is delisted."""
+        for asset in named.base, named.quote:
+            self._markets[asset].remove(instrument)
+            if not self._markets[asset]:
+                del self._markets[asset]
+
+    def has_retired(self, named: InstrumentAssets | AssetNaming) -> bool:
+        """Whether the base or the quote asset is retired."""
+        return named.base in self.redemptions or named.quote in self.redemptions
+
     def fitted(self, named: InstrumentAssets, instrument: Instrument) -> InstrumentAssets | None:
         """A copy of ``named`` with the factors that convert an instrument's lots and notionals into asset units.
 
@@ -90,6 +114,8 @@ class AssetTable:
             return Reason.UNKNOWN_ASSET
         if naming.base == naming.quote:
             return Reason.INVALID_ASSET
+        if self.has_retired(naming):
+            return Reason.ASSET_RETIRED
         fees = naming.is_fee_received, naming.max_fee, naming.fee_account
         wanted = self.fitted(InstrumentAssets(naming.base, naming.quote, 0, 0, *fees), instrument)
         if wanted is None:
@@ -109,6 +135,7 @@ class AssetTable:
         reason = _check_change(books, instrument.number, wanted)
         if not reason:
             books.set_assets(instrument.number, wanted)
+            self.add_market(instrument.number, wanted)
         return reason
 
     # --- snapshots ---------------------------------------------------------------------------

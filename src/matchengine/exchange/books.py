@@ -167,8 +167,11 @@ class Books(OpenOrders, Protocol):
     def begin_cleared(self, batch: bytes, time: int, index: int, clearance: Clearance) -> None:
         """Like :meth:`begin`, for one futures command with its ``clearance``.  No time-driven event may be due."""
 
-    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason) -> None:
-        """Like :meth:`begin`, for a mass cancel whose reports give ``reason``.  No time-driven event may be due."""
+    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason, most: int) -> None:
+        """Like :meth:`begin`, for a mass cancel whose reports give ``reason``.  No time-driven event may be due.
+
+        Unless ``most`` is 0, it stops after that many orders.  Each of them then takes its OCO leg with it, uncounted.
+        """
 
     def set_frozen(self, account: int, *, is_frozen: bool) -> None:
         """Set whether an account's orders are rejected with ACCOUNT_FROZEN, unless they have a clearance.

@@ -35,6 +35,8 @@ _QUANTITY: Final = (
     Reason.QUANTITY_OVERFLOW,
 )
 MIN_MARK_DECIMALS: Final = 8
+#: The decimals of a redemption's price, whatever its currency has.
+REDEMPTION_DECIMALS: Final = 18
 
 
 def parse_price(instrument: Instrument, text: str) -> tuple[int, Reason]:
@@ -82,6 +84,14 @@ def format_amount(instrument: Instrument, amount: int) -> str:
     """Format a notional in ticks times lots, with the price's decimals plus the quantity's."""
     units = amount * instrument.tick_size * instrument.lot_size
     return format_units(units, instrument.price_decimals + instrument.quantity_decimals)
+
+
+def format_redemption_price(price: int, currency_decimals: int) -> str:
+    """A redemption's price with the decimals of its currency, or with more if it needs them."""
+    decimals = currency_decimals
+    while price % 10 ** (REDEMPTION_DECIMALS - decimals):
+        decimals += 1
+    return format_units(price // 10 ** (REDEMPTION_DECIMALS - decimals), decimals)
 
 
 def mark_decimals(instrument: Instrument) -> int:

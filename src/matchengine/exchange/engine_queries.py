@@ -1,6 +1,6 @@
 """The engine's read-only queries about instruments, orders, accounts and money."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from heapq import nsmallest
 from typing import Final
 
@@ -26,6 +26,7 @@ from matchengine.exchange.queries import (
     OpenOrder,
     Position,
     Quote,
+    Redemption,
 )
 from matchengine.exchange.recent_trades import median_price
 from matchengine.exchange.treasury import Treasury
@@ -309,7 +310,7 @@ class EngineQueries:
         return self._treasury.assets.find(symbol)
 
     def asset_totals(self) -> dict[int, int]:
-        """The total of each asset over all accounts: deposits less posted withdrawals."""
+        """The total of each asset over all accounts: deposits less posted withdrawals and redeemed units."""
         return dict(self._treasury.assets.totals)
 
     def instrument_assets(self, instrument: int) -> InstrumentAssets | None:
@@ -352,6 +353,22 @@ class EngineQueries:
     def frozen_accounts(self) -> list[int]:
         """All accounts whose money is frozen, in rising order."""
         return sorted(self._treasury.freezes.accounts)
+
+    def holders(self, asset: int) -> list[int]:
+        """The accounts that own any of an asset, in an order that differs between nodes."""
+        return self._books.holders(asset)
+
+    def redemption(self, asset: int) -> Redemption | None:
+        """The redemption of an asset, which may be unfinished; None unless the asset is retired."""
+        return self._treasury.assets.redemptions.get(asset)
+
+    def unfinished_redemptions(self) -> list[Redemption]:
+        """The redemptions that need more payouts, the oldest first."""
+        return self._treasury.redemptions.unfinished()
+
+    def payouts(self) -> Iterator[bytes]:
+        """The next batches for the leader to log, if a redemption is unfinished.  More may be due after them."""
+        return self._treasury.redemptions.payouts(self._books)
 
     def bust_count(self) -> int:
         """How many trades were ever busted."""

@@ -16,8 +16,13 @@ from matchengine.exchange.full_reports import FullReport, Liquidity, SettlementP
 from matchengine.exchange.money_audit import ImbalanceError
 from matchengine.exchange.types import WHOLE_RATE, CommandType, ExecType, Rule
 
-#: The kinds of batches that define a spot instrument or set its assets, which include its fee settings.
-_DEFINITIONS: Final = (layout.KIND_INSTRUMENT, layout.KIND_INSTRUMENT_ASSETS, layout.KIND_SPOT_LISTING)
+#: The kinds of batches that define or delist a spot instrument, or set its assets, which include its fee settings.
+_DEFINITIONS: Final = (
+    layout.KIND_INSTRUMENT,
+    layout.KIND_INSTRUMENT_ASSETS,
+    layout.KIND_SPOT_LISTING,
+    layout.KIND_REDEMPTION,
+)
 _RATE_SETTINGS: Final = {
     *((CommandType.SET_LIMIT, limit) for limit in OWN_RATES),
     *((CommandType.SET_RULE, rule) for rule in (Rule.MAKER_FEE, Rule.TAKER_FEE)),

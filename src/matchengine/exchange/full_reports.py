@@ -163,6 +163,7 @@ class MovementPart(msgspec.Struct, frozen=True, gc=False):
 
     ``amount`` is positive for a credit and negative for a debit.  For a withdrawal that is reserved or voided, it is
     the change of the free balance.  ``source`` and ``number`` identify the funding request, if there was one.
+    In a redemption, they are the symbol and the number of the redeemed asset.
     """
 
     amount: int

@@ -12,7 +12,7 @@ An all-or-nothing group of requests is checked as a whole before any money moves
 none if any is out of sequence or has a source that is one too many.
 """
 
-from collections import OrderedDict, defaultdict
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Generator, Iterator, Sequence
 from struct import Struct
 from typing import Final
@@ -122,10 +122,16 @@ class Funding:
         self._withdrawals: dict[tuple[str, int], bytes] = {}
         #: Each value is a packed request followed by its packed outcome.
         self._remembered: OrderedDict[_Key, bytes] = OrderedDict()
+        #: The number of open withdrawals, by asset.
+        self._withdrawal_counts = Counter[int]()
 
     def open_withdrawals(self) -> list[FundingRequest]:
         """The reservations that are neither posted nor voided, the oldest first."""
         return list(map(unpack_request, self._withdrawals.values()))
+
+    def has_withdrawals(self, asset: int) -> bool:
+        """Whether any withdrawal of an asset is open."""
+        return self._withdrawal_counts[asset] > 0
 
     def reserved(self, account: int, asset: int) -> int:
         """The amount of an asset that an account's open withdrawals have locked."""
@@ -230,6 +236,8 @@ class Funding:
         total = self._assets.totals.get(request.asset)
         if total is None:
             return Reason.UNKNOWN_ASSET
+        if request.asset in self._assets.redemptions:
+            return Reason.ASSET_RETIRED
         if not request.amount:
             return Reason.INVALID_AMOUNT
         if request.kind == MovementKind.DEPOSIT:
@@ -251,6 +259,7 @@ class Funding:
         source, number = ending.source, ending.number
         if record := self._withdrawals.pop((source, number), None):
             reserved = unpack_request(record)
+            self._withdrawal_counts[reserved.asset] -= 1
             self._move(replace(reserved, kind=ending.kind), position, bookings)
             return self._remember(ending, _outcome(reserved, Reason.NONE))
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
@@ -275,6 +284,7 @@ class Funding:
                 book(request.other_account, amount, account)
             case MovementKind.WITHDRAWAL_RESERVED:
                 self._withdrawals[request.source, request.number] = request.pack()
+                self._withdrawal_counts[request.asset] += 1
                 book(account, -amount)
             case MovementKind.WITHDRAWAL_POSTED:
                 self._assets.totals[request.asset] -= amount
@@ -320,6 +330,7 @@ class Funding:
             if request.kind != MovementKind.WITHDRAWAL_RESERVED or not request.amount or place in self._withdrawals:
                 raise ValueError(f"snapshot: {request} appears twice, or is no withdrawal")
             self._withdrawals[place] = record
+            self._withdrawal_counts[request.asset] += 1
         for record in _records(take, REQUEST.size + OUTCOME.size, REMEMBERED_OUTCOMES):
             request, outcome = self._executed(record[: REQUEST.size]), unpack_outcome(record[REQUEST.size :])
             if _key(request) in self._remembered or outcome.number != request.number or outcome.reason not in _REASONS:

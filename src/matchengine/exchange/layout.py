@@ -29,6 +29,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
     kind 17 : as kind 11, but all of the requests are executed or none; from level 12 on
     kind 18 : a new instrument with its assets, as in :mod:`matchengine.exchange.spot_listing`; from level 12 on;
               with its rules from level 15 on; the answer is of the same kind, and has the record of a kind-2 answer
+    kinds 19 and 20: a redemption and one of its payouts, as in :mod:`matchengine.exchange.money_codec`; from level 15
+              on; the answer is of the same kind
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
@@ -67,7 +69,18 @@ KIND_FREEZE: Final = 15
 KIND_CONTRACT: Final = 16
 KIND_FUNDING_GROUP: Final = 17
 KIND_SPOT_LISTING: Final = 18
-MONEY_KINDS: Final = (KIND_ASSET, KIND_INSTRUMENT_ASSETS, KIND_FUNDING, KIND_BUST, KIND_FREEZE, KIND_FUNDING_GROUP)
+KIND_REDEMPTION: Final = 19
+KIND_PAYOUT: Final = 20
+MONEY_KINDS: Final = (
+    KIND_ASSET,
+    KIND_INSTRUMENT_ASSETS,
+    KIND_FUNDING,
+    KIND_BUST,
+    KIND_FREEZE,
+    KIND_FUNDING_GROUP,
+    KIND_REDEMPTION,
+    KIND_PAYOUT,
+)
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -15,6 +15,7 @@ from typing import Final, NoReturn, Protocol, cast
 from msgspec.structs import replace
 
 from matchengine.exchange import layout, levels
+from matchengine.exchange.batch_execution import BatchExecution, Steps, joined, outcome_of
 from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
 from matchengine.exchange.calendars import NEVER, CalendarContext, Calendars, RuleChange
@@ -48,6 +49,7 @@ from matchengine.exchange.instruments import (
     split_listing,
 )
 from matchengine.exchange.recent_trades import converted_trades, only_median
+from matchengine.exchange.redemptions import MarketControls
 from matchengine.exchange.snapshot import ExchangeSnapshotReader, bounded_chunks, encode_head, encode_header
 from matchengine.exchange.snapshot_loading import load_snapshot
 from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
@@ -86,10 +88,6 @@ _ORDER_KINDS: Final = (layout.KIND_ORDERS, layout.KIND_TEXT_ORDERS, layout.KIND_
 _NOTHING: Final = pack_batch(b"")
 _REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
-
-type _Chunks = tuple[bytes, ...]
-#: Yields None after each piece of work, and finally (the answer with all reports, the answer for the sender).
-type _Steps = Iterator[tuple[_Chunks, _Chunks] | None]
 
 
 class MatchingEngine(EngineQueries):
@@ -147,7 +145,7 @@ class MatchingEngine(EngineQueries):
 
     def _adopt(self, books: Books, futures: State) -> None:
         self._use(books, futures)
-        self._outcome = _outcome_of(())
+        self._outcome = outcome_of(())
         #: Outcomes of the internal batches, such as scheduled phase changes, that ran ahead of the current batch.
         self._ahead: list[BatchOutcome] = []
         #: The reason counts that the reference book had collected before the kernel took over.
@@ -237,7 +235,7 @@ class MatchingEngine(EngineQueries):
         self._is_changing = False
         return answer
 
-    def _steps(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int) -> _Steps:
+    def _steps(self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int) -> Steps:
         if self._must_change_over:
             yield from self._change_over()
         # Before time passes, or these accounts could still trade in an auction that is due now.
@@ -253,16 +251,20 @@ class MatchingEngine(EngineQueries):
         if batch == _REPAIR and self._level >= levels.TRADING_DAYS:
             yield from self._turn_back(time_ns)
             batch, kind = _NOTHING, layout.KIND_ORDERS
-        if (orders := self._orders_in(batch, kind, count)) is not None:
+        if kind == layout.KIND_RULES and self._treasury.redemptions.would_resume(batch):
+            outcome = self._refused(Reason.ASSET_RETIRED, index)
+        elif (orders := self._orders_in(batch, kind, count)) is not None:
             self._orders.begin(orders, self._time, index)
             # Rules are set by operators, who may see all accounts.
             yield from self._match(granted, is_screened=kind != layout.KIND_RULES)
+            return
         else:
-            self._conclude((yield from self._administer(batch, kind, count, index)))
-            self._is_changing = False
-            yield self._outcome.answer, self._outcome.answer
+            outcome = yield from self._administer(batch, kind, count, index)
+        self._conclude(outcome)
+        self._is_changing = False
+        yield self._outcome.answer, self._outcome.answer
 
-    def _match(self, granted: list[AccountRange] | None, *, is_screened: bool) -> _Steps:
+    def _match(self, granted: list[AccountRange] | None, *, is_screened: bool) -> Steps:
         """Step through a batch that the books have begun, and filter the answer for its sender if ``is_screened``."""
         books = self._orders
         while not books.step(_WORK):
@@ -322,15 +324,19 @@ class MatchingEngine(EngineQueries):
             # What is due comes first, and has its own reasons.
             yield from self._run_ahead(index, _NOTHING)
         for batch in batches:
-            self._books.begin_cancel(batch, self._time, index, Reason.ACCOUNT_FROZEN)
-            while not self._books.step(_WORK):
-                yield
-            self._ahead.append(self._books.finish())
+            yield from self._cancel_ahead(index, batch, Reason.ACCOUNT_FROZEN, 0)
+
+    def _cancel_ahead(self, index: int, batch: bytes, reason: Reason, most: int) -> Generator[None]:
+        """Like :meth:`_run_ahead`, for a mass cancel in a spot instrument; see :meth:`Books.begin_cancel`."""
+        self._books.begin_cancel(batch, self._time, index, reason, most)
+        while not self._books.step(_WORK):
             yield
+        self._ahead.append(self._books.finish())
+        yield
 
     def _conclude(self, outcome: BatchOutcome) -> None:
         """Store the batch's outcome, merged with the outcomes of the internal batches that ran ahead of it."""
-        self._outcome = _joined(self._ahead, outcome, self._time) if self._ahead else outcome
+        self._outcome = joined(self._ahead, outcome, self._time) if self._ahead else outcome
         self._ahead = []
 
     def _turn_back(self, stamp: int) -> Iterator[None]:
@@ -389,8 +395,8 @@ class MatchingEngine(EngineQueries):
         if kind in layout.MONEY_KINDS and self._level >= levels.BALANCES:
             body, bookings = batch[BATCH_HEADER_BYTES:], Bookings(self._books, self._level, self._time, index)
             run_ahead = partial(self._run_ahead, index)
-            contracts = self.futures.markets
-            outcomes = yield from self._treasury.execute(kind, count, body, self._table, contracts, bookings, run_ahead)
+            controls = MarketControls(self.futures.markets, run_ahead, partial(self._cancel_ahead, index), self._delist)
+            outcomes = yield from self._treasury.execute(kind, count, body, self._table, bookings, controls)
             if outcomes is not None:
                 if kind == layout.KIND_INSTRUMENT_ASSETS:
                     self.listings += 1
@@ -405,7 +411,7 @@ class MatchingEngine(EngineQueries):
         return self._refused(Reason.MALFORMED_BATCH, index)
 
     def _answered(self, kind: int, records: Sequence[bytes]) -> BatchOutcome:
-        return _outcome_of((pack_answer_header(kind, len(records), self._time) + b"".join(records),))
+        return outcome_of((pack_answer_header(kind, len(records), self._time) + b"".join(records),))
 
     def _refused(self, reason: Reason, index: int) -> BatchOutcome:
         """The outcome of a batch that is rejected as a whole and changes nothing."""
@@ -507,8 +513,7 @@ class MatchingEngine(EngineQueries):
         if self._books.has_orders(listed.number):
             return 0, Reason.ORDERS_ARE_OPEN
         if action == Listing.DELIST:
-            self._books.delist(listed.number)
-            self._retire(listed.number, 0)
+            self._delist(listed.number)
             return listed.number, Reason.NONE
         if len(self._table) == max_instruments(self._level):
             return 0, Reason.TOO_MANY_INSTRUMENTS
@@ -522,11 +527,19 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.UNITS_DO_NOT_FIT
         if named is not None:
             self._books.set_assets(wanted.number, named)
+            self._treasury.assets.add_market(wanted.number, named)
         self._books.set_recent_trades(wanted.number, converted_trades(self._books.recent_trades(listed.number), units))
         self._retire(listed.number, wanted.number)
         return self._table.define(definition, self._level, self.is_delisted)
 
+    def _delist(self, number: int) -> None:
+        self._books.delist(number)
+        self._retire(number, 0)
+        self.listings += 1
+
     def _retire(self, number: int, successor: int) -> None:
+        if named := self._books.assets(number):
+            self._treasury.assets.remove_market(number, named)
         self._books.set_recent_trades(number, only_median(self._books.recent_trades(number), self.is_busted))
         self._table.delist(number)
         self.calendars.relist(number, successor)
@@ -541,6 +554,8 @@ class MatchingEngine(EngineQueries):
             return 0, Reason.INVALID_INSTRUMENT
         if asset is None:
             return 0, Reason.UNKNOWN_ASSET
+        if self.redemption(asset.number):
+            return 0, Reason.ASSET_RETIRED
         listed = self._table.find(instrument.symbol)
         if listed is not None and listed.number in self.futures.markets:
             instrument = replace(instrument, number=listed.number)
@@ -714,37 +729,6 @@ class MatchingEngine(EngineQueries):
         return 0 if first == NEVER else first
 
 
-class BatchExecution:
-    """A batch that is being executed; see :class:`matchengine.replication.contracts.state_machine.Execution`.
-
-    After the last step, ``reports`` is the unfiltered answer, including the reports that the sender may not see.
-    """
-
-    __slots__ = ("_on_failure", "_steps", "reports")
-
-    def __init__(self, steps: _Steps, on_failure: Callable[[], None]) -> None:
-        self._steps = steps
-        self._on_failure = on_failure
-        self.reports: tuple[bytes, ...] = ()
-
-    def step(self) -> tuple[bytes, ...] | None:
-        """Execute the next commands and fills; returns the answer in chunks of at most 1 MiB, or None if unfinished."""
-        try:
-            done = next(self._steps)
-        except StopIteration:
-            raise RuntimeError("the batch has ended, or the books are not sound") from None
-        except Exception:
-            self._on_failure()
-            raise
-        if done is None:
-            return None
-        # Run the generators to their end.  Python closes a suspended generator by raising an exception in it, which
-        # takes longer than matching an order.
-        next(self._steps, None)
-        self.reports, answer = done
-        return answer
-
-
 class _Kernel(Protocol):
     def clone(self) -> Books:
         """An independent kernel in the same state."""
@@ -763,31 +747,6 @@ def _kind_and_count(batch: bytes) -> tuple[int, int]:
         return 0, 0
     version, kind, reserved, count = layout.BATCH_HEADER.unpack_from(batch)
     return (kind, count) if version == layout.VERSION and not reserved else (0, 0)
-
-
-def _outcome_of(answer: _Chunks) -> BatchOutcome:
-    """An outcome that has an answer and nothing else."""
-    return BatchOutcome(answer, (), (), (), [], [])
-
-
-def _joined(ahead: Sequence[BatchOutcome], last: BatchOutcome, time: int) -> BatchOutcome:
-    """Merge outcomes: the reports of the batches ``ahead`` come first in the notices of ``last``."""
-    every = (*ahead, last)
-    told = [*(each for outcome in ahead for each in (outcome.notices, outcome.answer)), last.notices]
-    reports = [chunk for each in told if each for chunk in (each[0][ANSWER_HEADER_BYTES:], *each[1:]) if chunk]
-    header = pack_answer_header(layout.KIND_ORDERS, sum(map(len, reports)) // REPORT_BYTES, time)
-    sequences: dict[int, tuple[int, int, int]] = {}
-    for outcome in every:
-        for instrument, before, now in outcome.sequences:
-            sequences[instrument] = instrument, sequences[instrument][1] if instrument in sequences else before, now
-    return BatchOutcome(
-        last.answer,
-        (header, *reports) if reports else (),
-        tuple(chunk for outcome in every for chunk in outcome.full_reports),
-        tuple(chunk for outcome in every for chunk in outcome.updates),
-        [change for outcome in every for change in outcome.phases],
-        [*sequences.values()],
-    )
 
 
 def _finish[T](work: Generator[None, None, T]) -> T:

@@ -12,7 +12,8 @@ from typing import Final
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart
 from matchengine.exchange.movements import movements
-from matchengine.exchange.queries import InstrumentAssets, OpenOrder
+from matchengine.exchange.queries import InstrumentAssets, OpenOrder, Redemption
+from matchengine.exchange.redemption_audit import RedemptionAudit
 from matchengine.exchange.types import (
     WHOLE_RATE,
     AttributeFlag,
@@ -29,7 +30,12 @@ type BalanceRow = tuple[int, int, int, int, int]
 #: 100 % in hundredths of a percent, the unit of a trailing stop's distance if that is a percentage.
 _WHOLE_PRICE: Final = 10_000
 _OPEN: Final = (OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED)
-_FROM_OUTSIDE: Final = (MovementKind.DEPOSIT, MovementKind.WITHDRAWAL_POSTED, MovementKind.FUTURES_TRANSFER)
+_FROM_OUTSIDE: Final = (
+    MovementKind.DEPOSIT,
+    MovementKind.WITHDRAWAL_POSTED,
+    MovementKind.FUTURES_TRANSFER,
+    MovementKind.REDEMPTION,
+)
 
 
 class ImbalanceError(Exception):
@@ -74,7 +80,9 @@ class MoneyAudit:
 
     It raises ImbalanceError, and is unusable afterwards, unless all of these invariants hold:
 
-    - In each asset, the sum of all balances equals the deposits less posted withdrawals and net transfers to futures.
+    - In each asset, the sum of all balances equals the deposits less posted withdrawals, net transfers to futures,
+      redeemed units and the pots of redemptions.
+    - A redemption takes all units of a holder, pays it its share of the pot, and leaves the pot empty.
     - A locked balance equals the holds of open orders plus the reserved withdrawals.
     - No balance is negative.
     - The movements add up to the balances, and a fill's movements match its price and quantity.
@@ -101,9 +109,17 @@ class MoneyAudit:
         self._last_prices: dict[int, int] = {}
         #: The id of the last trade that was settled, and the fee of its first side, which is the taker.
         self._last_fee = (0, 0)
+        self.redemptions = RedemptionAudit(self.totals, lambda account, asset: self._balances[account, asset].total)
 
-    def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder], level: int) -> None:
+    def begin_with(
+        self,
+        balances: Iterable[BalanceRow],
+        orders: Iterable[OpenOrder],
+        level: int,
+        unfinished: Iterable[Redemption] = (),
+    ) -> None:
         """Start from a snapshot's state at a feature level, and check its holds.  Call this before :meth:`feed`."""
+        self.redemptions.begin_with(unfinished)
         balances, self._level = [*balances], level
         for account, asset, free, locked, reserved in balances:
             self._balances[account, asset] = _Balance(free + locked, reserved)
@@ -131,6 +147,8 @@ class MoneyAudit:
                 balance.reserved += row.reserved
                 (self.totals if row.kind in _FROM_OUTSIDE else made)[row.asset] += row.amount
                 count += 1
+                if row.kind == MovementKind.REDEMPTION and (fault := self.redemptions.add(row)):
+                    raise ImbalanceError(f"report {report.sequence} of account {report.account}: {fault}")
             try:
                 self._check_report(report)
             except ImbalanceError as error:
@@ -138,6 +156,8 @@ class MoneyAudit:
         for asset, amount in made.items():
             if amount:
                 raise ImbalanceError(f"asset {asset}: the movements between accounts add up to {amount}, not to 0")
+        if fault := self.redemptions.end_batch():
+            raise ImbalanceError(fault)
         return count
 
     def compare(self, balances: Iterable[BalanceRow]) -> None:

@@ -21,10 +21,12 @@ from matchengine.exchange.layout import (
     KIND_FUNDING,
     KIND_FUNDING_GROUP,
     KIND_INSTRUMENT_ASSETS,
+    KIND_PAYOUT,
+    KIND_REDEMPTION,
     MAX_BATCH_BYTES,
     MONEY_KINDS,
 )
-from matchengine.exchange.types import MovementKind
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, MovementKind
 
 #: Maximum length of an asset's symbol or a source's name.  Names are ASCII, to read the same in logs, URLs and FIX.
 MAX_NAME_BYTES: Final = 16
@@ -40,6 +42,10 @@ REQUEST: Final = struct.Struct("<B3xIIIQ16s16s")
 _COVER: Final = struct.Struct("<B3xI")
 #: is_frozen, account
 _FREEZE: Final = struct.Struct("<?3xI")
+#: The start of a redemption: asset, currency, payer, price.  Accounts follow.
+_REDEMPTION: Final = struct.Struct("<III16s")
+#: An asset's number at the start of a payout, or an account's.
+_NUMBER: Final = struct.Struct("<I")
 #: reason, is_repeat, account, asset, number, amount, available
 OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 
@@ -49,6 +55,8 @@ ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED
 #: An asset number that never exists.  A request for it is refused, and so consumes its request number without moving
 #: any money.
 NO_ASSET: Final = 0
+#: The most accounts that a redemption or a payout can name.  Their reports take less than 1 MiB.
+MAX_PAYEES: Final = 2000
 
 
 def is_name(name: str) -> bool:
@@ -219,6 +227,66 @@ def unpack_freeze(body: bytes) -> tuple[int, bool]:
     """The inverse of :func:`pack_freeze`, given the batch's body."""
     is_frozen, account = _unpack(_FREEZE, body)
     return account, is_frozen
+
+
+# --- redemptions ---------------------------------------------------------------------------
+
+
+class RedemptionTerms(msgspec.Struct, frozen=True, gc=False):
+    """A request to redeem an asset, as in :class:`~.queries.Redemption`."""
+
+    asset: int
+    price: int
+    currency: int
+    payer: int
+
+
+def pack_redemption(terms: RedemptionTerms, accounts: Sequence[int] = ()) -> bytes:
+    """The batch that redeems an asset.  It is also the first payout, to these ``accounts``."""
+    _check_numbers(32, asset=terms.asset, currency=terms.currency, payer=terms.payer)
+    _check_price(terms.price)
+    head = _REDEMPTION.pack(terms.asset, terms.currency, terms.payer, pack_amount(terms.price))
+    return pack_batch_header(KIND_REDEMPTION, 1) + head + _pack_payees(accounts)
+
+
+def unpack_redemption(body: bytes) -> tuple[RedemptionTerms, Sequence[int]]:
+    """The inverse of :func:`pack_redemption`, given the batch's body."""
+    asset, currency, payer, packed = _unpack(_REDEMPTION, body[: _REDEMPTION.size])
+    price = unpack_amount(packed)
+    _check_price(price)
+    return RedemptionTerms(asset, price, currency, payer), _unpack_payees(body[_REDEMPTION.size :])
+
+
+def pack_payout(asset: int, accounts: Sequence[int]) -> bytes:
+    """The batch that continues the redemption of an asset, and pays these accounts if its markets have ended."""
+    _check_numbers(32, asset=asset)
+    return pack_batch_header(KIND_PAYOUT, 1) + _NUMBER.pack(asset) + _pack_payees(accounts)
+
+
+def unpack_payout(body: bytes) -> tuple[int, Sequence[int]]:
+    """The inverse of :func:`pack_payout`, given the batch's body."""
+    (asset,) = _unpack(_NUMBER, body[: _NUMBER.size])
+    return asset, _unpack_payees(body[_NUMBER.size :])
+
+
+def _check_price(price: int) -> None:
+    if not 0 <= price < MAX_AMOUNT_UNITS:
+        raise ValueError(f"price: {price!r} is not a whole number from 0 to 10^38 - 1")
+
+
+def _pack_payees(accounts: Sequence[int]) -> bytes:
+    if len(accounts) > MAX_PAYEES:
+        raise ValueError(f"accounts: {len(accounts)} are more than the {MAX_PAYEES} of a batch")
+    for account in min(accounts, default=0), max(accounts, default=0):
+        _check_numbers(32, account=account)
+    return struct.pack(f"<{len(accounts)}I", *accounts)
+
+
+def _unpack_payees(records: bytes) -> Sequence[int]:
+    count, rest = divmod(len(records), _NUMBER.size)
+    if rest or count > MAX_PAYEES:
+        raise ValueError(f"batch: {len(records)} bytes are not up to {MAX_PAYEES} accounts")
+    return struct.unpack(f"<{count}I", records)
 
 
 # --- answers -------------------------------------------------------------------------------

@@ -1,9 +1,9 @@
 """Turns full reports into ledger rows, which feeds, statements, exports and the audit all use.
 
 Rules of this file.  An account's rows in an asset add up to its balance, free plus locked.  The rows with one trade id
-add up to 0 in each asset, and so do the two rows of a transfer.  A deposit, a posted withdrawal and a transfer to or
-from a futures wallet have no offsetting row, because the money enters or leaves the spot balances.  An order's hold is
-not a movement: it only shifts funds between free and locked.
+add up to 0 in each asset, and so do the two rows of a transfer.  A deposit, a posted withdrawal, a redemption and
+a transfer to or from a futures wallet have no offsetting row, because the money enters or leaves the spot balances.  An
+order's hold is not a movement: it only shifts funds between free and locked.
 """
 
 from typing import Final
@@ -28,7 +28,8 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     ``amount`` is the change of free plus locked, so it is 0 if a withdrawal is reserved or voided; ``reserved`` is the
     change of the amount that withdrawals have locked.  ``free`` and ``locked`` are the balance after this change.
     The fields from ``sequence`` to ``trade_id`` are copied from the full report that records the change.  ``source``
-    and ``number`` identify a deposit, a transfer or a withdrawal.
+    and ``number`` identify a deposit, a transfer or a withdrawal; in a redemption, they are the symbol and the number
+    of the redeemed asset.
     """
 
     account: int

@@ -107,6 +107,26 @@ class Asset(msgspec.Struct, frozen=True, gc=False):
     decimals: int
 
 
+class Redemption(msgspec.Struct, frozen=True, gc=False):
+    """The terms and the progress of an asset's redemption.
+
+    ``price`` is for one whole unit of the asset, in whole units of the currency, and has 18 decimals.  The other
+    amounts are in smallest units.  ``units`` belonged to accounts other than the payer, and ``units_left`` still do.
+    So far, ``holders`` of these accounts have been ``paid`` that much together.  ``pot`` is kept for the others.
+    """
+
+    asset: int
+    currency: int
+    payer: int
+    holders: int = 0
+    is_finished: bool = False
+    price: int = 0
+    units: int = 0
+    units_left: int = 0
+    paid: int = 0
+    pot: int = 0
+
+
 class Balance(msgspec.Struct, frozen=True, gc=False):
     """An account's balance of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
 

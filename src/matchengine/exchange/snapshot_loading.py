@@ -42,6 +42,13 @@ def load_snapshot(
             raise ValueError(f"snapshot: account {account} does not have {count} open orders")
         if not place % _ACCOUNTS_AT_ONCE:
             yield
+    _load_listings(books, reader, treasury)
+    yield from treasury.verify(reader.table, books, futures.money())
+    return grants, treasury, futures
+
+
+def _load_listings(books: Books, reader: ExchangeSnapshotReader, treasury: Treasury) -> None:
+    """Note which instruments are listed, and check the others."""
     for instrument in reader.table.all():
         is_delisted = books.rule(instrument.number, Rule.PHASE) == Phase.DELISTED
         if is_delisted and (books.rule(instrument.number, Rule.DUE) or books.rule(instrument.number, Rule.DAY_END)):
@@ -52,5 +59,5 @@ def load_snapshot(
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
         if is_delisted:
             reader.table.delist(instrument.number)
-    yield from treasury.verify(reader.table, books, futures.money())
-    return grants, treasury, futures
+        elif named := books.assets(instrument.number):
+            treasury.assets.add_market(instrument.number, named)

@@ -463,6 +463,8 @@ class MovementKind(IntEnum):
     TRADE = 9
     #: A transfer between an account's spot balance and its futures wallet.
     FUTURES_TRANSFER = 10
+    #: A redemption destroys units, pays for them, charges its payer, or returns the rest to the payer.
+    REDEMPTION = 11
 
 
 class UpdateAction(IntEnum):
@@ -770,6 +772,17 @@ class Reason(IntEnum):
     #: The contract has no pinned mark price, so an order that could open a position is rejected or cancelled.  Also, an
     #: exemption from margin cannot end while the account has a position that no mark has valued.
     NO_MARK = 117
+
+    # redemptions
+    #: The asset is redeemed, so it cannot be moved, listed, traded or paid with.  The redemption cancels the orders in
+    #: its markets with this reason.
+    ASSET_RETIRED = 119
+    #: The asset cannot be redeemed while a listed instrument is priced in it, or a redemption is being paid in it.
+    ASSET_IN_USE = 120
+    #: The asset cannot be redeemed while withdrawals of it are neither posted nor voided.
+    WITHDRAWALS_ARE_OPEN = 121
+    #: The asset is redeemed at another price, in another currency or by another payer.
+    OTHER_TERMS = 122
 
 
 #: A rejection with one of these reasons reports the amount needed and the amount available.

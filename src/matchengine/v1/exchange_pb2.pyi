@@ -110,6 +110,7 @@ class ChangeKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     CHANGE_KIND_COVER: _ClassVar[ChangeKind]
     CHANGE_KIND_TRADE: _ClassVar[ChangeKind]
     CHANGE_KIND_FUTURES_TRANSFER: _ClassVar[ChangeKind]
+    CHANGE_KIND_REDEMPTION: _ClassVar[ChangeKind]
 
 class Liquidity(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -206,6 +207,7 @@ CHANGE_KIND_BUST: ChangeKind
 CHANGE_KIND_COVER: ChangeKind
 CHANGE_KIND_TRADE: ChangeKind
 CHANGE_KIND_FUTURES_TRANSFER: ChangeKind
+CHANGE_KIND_REDEMPTION: ChangeKind
 LIQUIDITY_UNSPECIFIED: Liquidity
 LIQUIDITY_MAKER: Liquidity
 LIQUIDITY_TAKER: Liquidity
@@ -2036,6 +2038,68 @@ class SetFrozenRequest(_message.Message):
     account: int
     frozen: bool
     def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., account: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
+
+class RedeemRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "asset", "price", "currency", "payer")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    PRICE_FIELD_NUMBER: _ClassVar[int]
+    CURRENCY_FIELD_NUMBER: _ClassVar[int]
+    PAYER_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    asset: str
+    price: str
+    currency: str
+    payer: int
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., asset: _Optional[str] = ..., price: _Optional[str] = ..., currency: _Optional[str] = ..., payer: _Optional[int] = ...) -> None: ...
+
+class RedeemResponse(_message.Message):
+    __slots__ = ("sequence", "status", "reason", "text", "redemption")
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    STATUS_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    REDEMPTION_FIELD_NUMBER: _ClassVar[int]
+    sequence: int
+    status: _machine_pb2.SessionStatus
+    reason: str
+    text: str
+    redemption: RedemptionStatus
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ..., redemption: _Optional[_Union[RedemptionStatus, _Mapping]] = ...) -> None: ...
+
+class RedemptionRequest(_message.Message):
+    __slots__ = ("asset",)
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    asset: str
+    def __init__(self, asset: _Optional[str] = ...) -> None: ...
+
+class RedemptionStatus(_message.Message):
+    __slots__ = ("asset", "price", "currency", "payer", "units", "units_left", "holders", "paid", "finished", "repeated")
+    ASSET_FIELD_NUMBER: _ClassVar[int]
+    PRICE_FIELD_NUMBER: _ClassVar[int]
+    CURRENCY_FIELD_NUMBER: _ClassVar[int]
+    PAYER_FIELD_NUMBER: _ClassVar[int]
+    UNITS_FIELD_NUMBER: _ClassVar[int]
+    UNITS_LEFT_FIELD_NUMBER: _ClassVar[int]
+    HOLDERS_FIELD_NUMBER: _ClassVar[int]
+    PAID_FIELD_NUMBER: _ClassVar[int]
+    FINISHED_FIELD_NUMBER: _ClassVar[int]
+    REPEATED_FIELD_NUMBER: _ClassVar[int]
+    asset: str
+    price: str
+    currency: str
+    payer: int
+    units: str
+    units_left: str
+    holders: int
+    paid: str
+    finished: bool
+    repeated: bool
+    def __init__(self, asset: _Optional[str] = ..., price: _Optional[str] = ..., currency: _Optional[str] = ..., payer: _Optional[int] = ..., units: _Optional[str] = ..., units_left: _Optional[str] = ..., holders: _Optional[int] = ..., paid: _Optional[str] = ..., finished: _Optional[bool] = ..., repeated: _Optional[bool] = ...) -> None: ...
 
 class AssetsRequest(_message.Message):
     __slots__ = ("index_only",)

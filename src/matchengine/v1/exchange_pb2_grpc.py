@@ -141,6 +141,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetFrozenRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
                 _registered_method=True)
+        self.Redeem = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/Redeem',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.RedeemRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.RedeemResponse.FromString,
+                _registered_method=True)
 
 
 class OrderEntryServicer:
@@ -297,6 +302,14 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Redeem(self, request, context):
+        """Ends the markets of an asset, pays its holders, destroys its units and retires it. The response comes when that is
+        decided; the leader does the rest by itself, and MarketData.Redemption tells how far it is. It is safe to repeat.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_OrderEntryServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -404,6 +417,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     servicer.SetFrozen,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetFrozenRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.SerializeToString,
+            ),
+            'Redeem': grpc.unary_unary_rpc_method_handler(
+                    servicer.Redeem,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.RedeemRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.RedeemResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -985,6 +1003,33 @@ class OrderEntry:
             metadata,
             _registered_method=True)
 
+    @staticmethod
+    def Redeem(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/Redeem',
+            matchengine_dot_v1_dot_exchange__pb2.RedeemRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.RedeemResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
 
 class MarketDataStub:
     """Linearizable reads on any node. NOT_FOUND if the symbol is not listed.
@@ -1065,6 +1110,11 @@ class MarketDataStub:
                 '/matchengine.v1.MarketData/FundingStatus',
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.FromString,
+                _registered_method=True)
+        self.Redemption = channel.unary_unary(
+                '/matchengine.v1.MarketData/Redemption',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.RedemptionRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.RedemptionStatus.FromString,
                 _registered_method=True)
 
 
@@ -1166,6 +1216,13 @@ class MarketDataServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Redemption(self, request, context):
+        """The terms and the progress of a redemption. NOT_FOUND unless the asset is retired.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MarketDataServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -1238,6 +1295,11 @@ def add_MarketDataServicer_to_server(servicer, server):
                     servicer.FundingStatus,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.SerializeToString,
+            ),
+            'Redemption': grpc.unary_unary_rpc_method_handler(
+                    servicer.Redemption,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.RedemptionRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.RedemptionStatus.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -1619,6 +1681,33 @@ class MarketData:
             '/matchengine.v1.MarketData/FundingStatus',
             matchengine_dot_v1_dot_exchange__pb2.FundingStatusRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.FundingStatusResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Redemption(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.MarketData/Redemption',
+            matchengine_dot_v1_dot_exchange__pb2.RedemptionRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.RedemptionStatus.FromString,
             options,
             channel_credentials,
             insecure,

@@ -46,7 +46,7 @@ TRADER = {
     "matchengine.v1.Sessions": {"Open", "KeepAlive"},
 }
 FUNDER = {
-    "matchengine.v1.MarketData": {"Balances", "AllBalances", "FundingStatus"},
+    "matchengine.v1.MarketData": {"Balances", "AllBalances", "FundingStatus", "Redemption"},
     "matchengine.v1.Futures": {"Wallet"},
     "matchengine.v1.Journal": {"Movements"},
     "matchengine.v1.OrderEntry": {"Fund", "FundWithOptions", "FundConsumingInvalid", "Bust", "Stream"},

@@ -82,7 +82,7 @@ cdef class Kernel:
         state.time = time
         state.index = index
         state.is_from_operator = state.is_cleared = state.is_unlimited = False
-        state.cancel_reason = 0
+        state.cancel_reason = state.max_cancels = 0
         commands.begin(state)
         # What has come about by time is not in the answer, because the sender has nothing to do with it.
         state.unread = state.unfetched = first
@@ -95,9 +95,10 @@ cdef class Kernel:
         self.state.worst_price = clearance.worst_price
         self.state.beyond_worst_price = clearance.reason
 
-    def begin_cancel(self, batch, time, index, reason):
+    def begin_cancel(self, batch, time, index, reason, most):
         self.begin(batch, time, index)
         self.state.cancel_reason = reason
+        self.state.max_cancels = most
 
     def set_frozen(self, uint32_t account, *, bint is_frozen):
         cdef uint32_t slot = names.open_account(&self.state, account)

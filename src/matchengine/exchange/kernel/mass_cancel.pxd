@@ -54,21 +54,31 @@ cdef inline void go_on(State* state) noexcept:
     task.order = book.following(state, order)
     if task.ends_day:
         if order.marks & FOR_THE_DAY:
-            # Its OCO leg ends with it, so the walk must not stand there.
-            if task.order and task.order == terms_of(state, order).oco_leg:
-                task.order = book.following(state, order_at(state, task.order))
+            _pass_leg(state, order)
             book.expire(state, order, 0)
     elif task.account in (0, order.account) and task.side in (0, order.side):
-        # The walk comes to the leg by itself.
-        book.part(state, order)
+        # The walk comes to the leg by itself, unless it may stop before that.
+        if state.max_cancels:
+            _pass_leg(state, order)
+        else:
+            book.part(state, order)
         book.cancel(state, order, task.reason, state.command.orig_cl_ord_id)
         task.count += 1
     elif task.side == BUY and order.side == SELL and order.kind == DISPLAYED:
         task.order = 0  # only asks follow
 
 
+cdef inline void _pass_leg(State* state, const Order* order) noexcept:
+    """The OCO leg of an order is about to end with it, so the walk must not stand there."""
+    cdef MassCancel* task = &state.mass_cancel
+    if task.order and task.order == terms_of(state, order).oco_leg:
+        task.order = book.following(state, order_at(state, task.order))
+
+
 cdef inline bint _may_find_more(const State* state) noexcept:
     cdef const MassCancel* task = &state.mass_cancel
+    if 0 < state.max_cancels <= task.count:
+        return False
     if task.ends_day:
         return instrument_at(state, task.instrument).day_orders != 0
     return not task.account or account_at(state, task.account).open_orders != 0

@@ -350,6 +350,8 @@ cdef struct State:
     uint8_t beyond_worst_price
     # The Reason that the batch gives for the orders that its mass cancel ends.
     uint8_t cancel_reason
+    # The number of orders after which that mass cancel stops, or 0.
+    uint32_t max_cancels
     const Command* unread
     const Command* end
     # The first command whose rows have not been prefetched.

@@ -70,6 +70,7 @@ class ReferenceBooks:
         self.state.time = time
         self.state.clearance = None
         self.state.cancel_reason = Reason.NONE
+        self.state.max_cancels = 0
         self._reports.begin(index)
         self._batch = self._flow.execute(batch)
 
@@ -77,9 +78,10 @@ class ReferenceBooks:
         self.begin(batch, time, index)
         self.state.clearance = clearance
 
-    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason) -> None:
+    def begin_cancel(self, batch: bytes, time: int, index: int, reason: Reason, most: int) -> None:
         self.begin(batch, time, index)
         self.state.cancel_reason = reason
+        self.state.max_cancels = most
 
     def set_frozen(self, account: int, *, is_frozen: bool) -> None:
         if is_frozen:

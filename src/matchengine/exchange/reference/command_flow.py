@@ -5,6 +5,7 @@ expiries, timers and phase changes that are due, then each command in turn, foll
 """
 
 from collections.abc import Generator, Iterable, Iterator
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -543,9 +544,13 @@ class CommandFlow:
                 wanted.append(order)
             yield
         counts: dict[int, int] = {}
-        for order in (yield from by_rank(wanted)):
-            # The other OCO leg has the same instrument and side.  Unlink it, so that this loop cancels it in its turn.
-            self._matching.unlink(order)
+        most = self._state.max_cancels
+        still_open = (order for order in (yield from by_rank(wanted)) if order.order_id in self._state.orders)
+        for order in islice(still_open, most or None):
+            # The other OCO leg has the same instrument and side.  Unlink it, so that this loop cancels it in its turn,
+            # unless the loop may stop before that.
+            if not most:
+                self._matching.unlink(order)
             self._cancel(command, self._state.books[order.instrument], order, reason)
             counts[order.instrument] = counts.get(order.instrument, 0) + 1
             yield

@@ -35,6 +35,8 @@ class State:
         self.clearance: Clearance | None = None
         #: The reason that the current batch gives for the orders that its mass cancel ends.
         self.cancel_reason = Reason.NONE
+        #: The number of orders after which the batch's mass cancel stops, or 0.
+        self.max_cancels = 0
         self.last_order_id = 0
         self.last_trade_id = 0
         #: The last time priority number (``Order.place``) given to a hidden order.  Snapshots store this counter.

@@ -43,7 +43,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _VIEWER: "Depth Quote Instruments InstrumentStatus Totals Assets",
         _TRADER: "Order OpenOrders Account",
         _EITHER: "Balances",
-        _FUNDER: "AllBalances FundingStatus",
+        _FUNDER: "AllBalances FundingStatus Redemption",
         _ADMIN: "Grants GatewaySessions",
     },
     "matchengine.v1.Feeds": {
@@ -64,7 +64,8 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _FUNDER: "Fund FundWithOptions FundConsumingInvalid Bust",
         _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
-        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument AddInstrumentWithRules SetRulesWithClose SetFees",
+        "ChangeGatewaySessions AddAsset SetAssets AddSpotInstrument AddInstrumentWithRules SetRulesWithClose SetFees "
+        "Redeem",
     },
     "matchengine.v1.TradingTime": {
         _VIEWER: "Calendars ExchangeTime",
@@ -104,7 +105,7 @@ _METHODS: Final[dict[str, LeastRole]] = {
 
 _READS: Final = {
     "MarketData": "Depth Quote Instruments InstrumentStatus Totals Assets Order OpenOrders Account Balances "
-    "AllBalances FundingStatus Grants GatewaySessions",
+    "AllBalances FundingStatus Redemption Grants GatewaySessions",
     "Feeds": "Executions Parties",
     "Journal": "Trades Candles Reports Orders Movements",
     "TradingTime": "Calendars ExchangeTime",

@@ -242,7 +242,7 @@ class Audit:
             self._futures.compare(engine.futures)
         for asset in engine.assets:
             in_futures = self._futures.totals[asset.number]
-            total = self._money.totals[asset.number] + in_futures
+            total = self._money.totals[asset.number] + in_futures + self._money.redemptions.in_pots(asset.number)
             self.findings.totals[asset.symbol] = format_units(total, asset.decimals)
             if asset.number in self._futures.totals:
                 self.findings.in_futures[asset.symbol] = format_units(in_futures, asset.decimals)
@@ -256,7 +256,7 @@ class Audit:
         self._money = MoneyAudit(engine.instrument_assets)
         self._futures = FuturesAudit(engine.instrument, engine.asset)
         with _at_entry(self.index):
-            self._money.begin_with(balances, orders, engine.level)
+            self._money.begin_with(balances, orders, engine.level, engine.unfinished_redemptions())
             self._futures.begin_with(engine.futures)
 
     async def _compare_hashes(self, *, has_checkpoint: bool) -> bool:

@@ -15,7 +15,7 @@ import msgspec
 from matchengine.exchange import codec, layout, money_codec
 from matchengine.exchange.bounds import LIMIT_UNITS, OWN_RATES, RULE_UNITS
 from matchengine.exchange.calendars import CalendarAction
-from matchengine.exchange.decimals import FORMATTERS, format_mark, format_units
+from matchengine.exchange.decimals import FORMATTERS, format_mark, format_redemption_price, format_units
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, unpack_listing
 from matchengine.exchange.grants import unpack_grants
@@ -267,6 +267,14 @@ class CommandWords:
             case layout.KIND_FREEZE:
                 account, is_frozen = money_codec.unpack_freeze(body)
                 yield f"{'freeze' if is_frozen else 'unfreeze'} account {account}"
+            case layout.KIND_REDEMPTION:
+                terms, _ = money_codec.unpack_redemption(body)
+                yield self._redemption(terms)
+
+    def _redemption(self, terms: money_codec.RedemptionTerms) -> str:
+        decimals = self._assets[terms.currency].decimals if terms.currency in self._assets else 0
+        price = f"{format_redemption_price(terms.price, decimals)} {self._asset(terms.currency)}"
+        return f"redeem {self._asset(terms.asset)} at {price}, paid by account {terms.payer}"
 
     def _trading(self, naming: money_codec.AssetNaming) -> str:
         base = self._asset(naming.base)

@@ -5,14 +5,14 @@ travels on their gRPC stream.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
 from typing import Any, Final, Literal, Unpack, cast
 
 from google.protobuf.message_factory import GetMessageClass
 
-from matchengine.errors import FundingError, NotSentError, RefusedError, UnknownOutcomeError
+from matchengine.errors import FundingError, NoLeaderError, NotSentError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_COMMANDS
@@ -36,12 +36,15 @@ from matchengine.venue.client.arguments import (
     whole_number,
     with_decimal_texts,
 )
+from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.order_wire import Batch, MethodCall
 
 #: In one request.
 MAX_FUNDINGS: Final = 1000
 #: Each of a trade's two orders can end once while a bust is in flight.
 _BUST_ATTEMPTS: Final = 3
+#: The pause between two reads of an unfinished redemption.
+_REDEMPTION_POLL_S: Final = 0.05
 #: A larger request would end the stream.  The rest of a message is for the method's name and the session's numbers.
 _MAX_CALL_BYTES: Final = MAX_REQUEST_BYTES - 1024
 _ORDER_ENTRY: Final = pb.DESCRIPTOR.services_by_name["OrderEntry"]
@@ -434,6 +437,51 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         timeout_hint = f"account {account} may still be {'frozen' if is_frozen else 'unfrozen'}"
         _require_done(await self._unary_call("SetFrozen", request, timeout_hint))
 
+    async def redeem(
+        self,
+        asset: str,
+        price: DecimalValue,
+        currency: str,
+        payer: int,
+        *,
+        on_progress: Callable[[pb.RedemptionStatus], object] | None = None,
+    ) -> pb.RedemptionStatus:
+        """End an asset's markets, pay every holder, destroy the units and retire the asset; return the outcome.
+
+        The account ``payer`` pays ``price`` in ``currency`` for each whole unit.  With a price of 0, the asset lapses.
+        Raises RefusedError if the exchange refuses, and then nothing has changed.  Otherwise the redemption finishes
+        even if this program or the leader dies.  The call waits for that, and meanwhile passes the status to
+        ``on_progress``.  It is safe to repeat on the same terms, and then sets ``repeated``.
+        """
+        request = pb.RedeemRequest(
+            asset=asset, price=decimal_text("price", price), currency=currency, payer=whole_number("payer", payer)
+        )
+        response = await self._unary_call("Redeem", request, f"{asset} may still be redeemed; repeat the call")
+        _require_done(response)
+        status: pb.RedemptionStatus = response.redemption
+        while not status.finished:
+            if on_progress is not None:
+                on_progress(status)
+            await asyncio.sleep(_REDEMPTION_POLL_S)
+            status = await self._read_redemption(asset)
+            status.repeated = response.redemption.repeated
+        return status
+
+    async def _read_redemption(self, asset: str) -> pb.RedemptionStatus:
+        request = pb.RedemptionRequest(asset=asset)
+        reads = ExchangeReads(self.nodes, self.timeout_s)
+        try:
+            status: pb.RedemptionStatus = await reads.read(
+                lambda stub: stub.Redemption(request, timeout=self.timeout_s)
+            )
+        except (RefusedError, NoLeaderError) as error:
+            # The caller would take either error to mean that nothing has changed.
+            raise UnknownOutcomeError(
+                f"the redemption of {asset} has begun and finishes by itself, but its end was not seen: {error}; "
+                "repeat the call for its outcome"
+            ) from error
+        return status
+
     # --- time ------------------------------------------------------------------------------
 
     async def set_calendar(
@@ -521,7 +569,7 @@ def _timeout_hint_for(request: pb.FundRequest | pb.FundWithOptionsRequest) -> st
     return "the money may still move; without a source and a number, a retry may move it twice"
 
 
-def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
+def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse | pb.RedeemResponse) -> None:
     if response.reason:
         raise RefusedError(f"{response.reason}: {response.text}")
 

@@ -129,7 +129,7 @@ STATEMENT_COLUMNS: Final = _by_name(
     Column("asset", CellType.TEXT),
     *_columns(CellType.DECIMAL, "opening deposits withdrawals transfers trades fees busts covers closing"),
     # Last, because programs may read the other columns by their positions.
-    Column("futures_transfers", CellType.DECIMAL),
+    *_columns(CellType.DECIMAL, "futures_transfers redemptions"),
 )
 
 

@@ -36,11 +36,12 @@ _KINDS: Final = {
     "busts": pb.CHANGE_KIND_BUST,
     "covers": pb.CHANGE_KIND_COVER,
     "futures_transfers": pb.CHANGE_KIND_FUTURES_TRANSFER,
+    "redemptions": pb.CHANGE_KIND_REDEMPTION,
 }
 
 
 class StatementLine(msgspec.Struct, frozen=True):
-    """One asset in a statement, as decimal strings: ``opening`` plus the eight sums is ``closing``.
+    """One asset in a statement, as decimal strings: ``opening`` plus the nine sums is ``closing``.
 
     Balances are free and locked together.  A sum is below 0 if the account has given more than it has got.
     """
@@ -57,6 +58,7 @@ class StatementLine(msgspec.Struct, frozen=True):
     covers: str
     closing: str
     futures_transfers: str
+    redemptions: str
 
 
 class Period(msgspec.Struct, frozen=True):

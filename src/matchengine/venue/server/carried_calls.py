@@ -60,7 +60,7 @@ _CARRIED: Final = (
     | _AFTER_ALL
     | _methods(
         OrderEntry="Fund FundWithOptions FundConsumingInvalid SetFrozen SetLimits SetManyLimits SetFees "
-        "SetGrants ChangeGatewaySessions",
+        "SetGrants ChangeGatewaySessions Redeem",
         Futures="SetRates SetExempt",
     )
 )

@@ -76,6 +76,7 @@ _RULES: Final = {
     Reason.ORDER_HAS_ENDED: "an order of trade {trade_id} has ended just now, and nothing has changed; bust it again",
     Reason.ACCOUNT_FROZEN: "account {account} is frozen; `matchengine account unfreeze {account}` lifts that",
     Reason.TOO_MANY_FREEZES: f"{MAX_FREEZES} accounts are frozen, which is the maximum",
+    Reason.ASSET_RETIRED: "{asset} is redeemed, and can never be moved, traded or paid with again",
 }
 
 
@@ -88,7 +89,7 @@ def explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> t
         text = f"account {outcome.account} {shortfall_text(asset, outcome.amount, outcome.available)}"
     else:
         text = _RULES.get(Reason(outcome.reason), "the exchange has refused it").format(
-            account=outcome.account, **words
+            account=outcome.account, asset=asset.symbol if asset else "one of the assets", **words
         )
     return reason_name(outcome.reason), text
 

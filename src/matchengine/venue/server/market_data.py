@@ -39,6 +39,7 @@ from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_
 from matchengine.venue.server.lifetime_limits import lifetime_limits
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
+from matchengine.venue.server.redemptions import find_redemption
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_records import ORDER_STATE, full_rows, translate, wire_time_in_force
@@ -299,6 +300,12 @@ class MarketDataService(MarketDataServicer):
         index, status = await self._node.examine(lambda: balances.funding_status(engine, request))
         status.index = index
         return status
+
+    @unary
+    async def Redemption(self, request: pb.RedemptionRequest) -> pb.RedemptionStatus:
+        """The terms and the progress of an asset's redemption."""
+        await self._node.read_index()
+        return find_redemption(engine_of(self._node), request.asset)
 
     @unary
     async def Grants(self, request: pb.GrantsRequest) -> pb.GrantsResponse:

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable
+from itertools import count
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import BusyError, MatchEngineError
@@ -9,7 +11,7 @@ from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
-from matchengine.replication.sessions import SessionMachine, SessionStatus
+from matchengine.replication.sessions import SessionMachine, SessionStatus, decode_answer
 from matchengine.v1.exchange_pb2 import SubmitRequest
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.venue.trading_days import extensions
@@ -74,8 +76,8 @@ def _supplies(engine: MatchingEngine) -> dict[str, float]:
     return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in assets}
 
 
-# --- passing time --------------------------------------------------------------------------
-# Lets orders end and phases begin while no commands arrive, which would do it on their way.
+# --- the leader's own entries --------------------------------------------------------------
+# Lets orders end and phases begin while no commands arrive, which would do it on their way, and finishes redemptions.
 
 _INTERVAL_S: Final = 0.25
 _NOTHING: Final = pack_batch(b"")
@@ -83,7 +85,16 @@ _NOTHING: Final = pack_batch(b"")
 
 async def end_orders(node: RaftNode) -> None:
     """While this node leads, extend calendars, and write an empty batch whenever something is due; until cancelled."""
-    engine, changed = engine_of(node), asyncio.Event()
+    await _while_leading(node, _write_what_is_due)
+
+
+async def finish_redemptions(node: RaftNode) -> None:
+    """While this node leads, write the payouts of unfinished redemptions; until cancelled."""
+    await _while_leading(node, _pay_out)
+
+
+async def _while_leading(node: RaftNode, work: Callable[[RaftNode], Awaitable[None]]) -> None:
+    changed = asyncio.Event()
     node.on_leadership(lambda _: changed.set())
     while True:
         await asyncio.sleep(_INTERVAL_S)
@@ -91,10 +102,13 @@ async def end_orders(node: RaftNode) -> None:
             changed.clear()
             await changed.wait()
             continue
-        if not (node.machine_is_readable and (batches := _due_batches(engine, node.group.clock.read_ns()))):
-            continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
-            await _write(node, batches)
+            await work(node)
+
+
+async def _write_what_is_due(node: RaftNode) -> None:
+    if node.machine_is_readable and (batches := _due_batches(engine_of(node), node.group.clock.read_ns())):
+        await _write(node, batches)
 
 
 async def pass_time(node: RaftNode) -> None:
@@ -111,13 +125,42 @@ def time_batches(node: RaftNode) -> list[bytes]:
 
 
 async def _write(node: RaftNode, batches: list[bytes]) -> None:
+    async with _own_session(node, "matchengine order endings") as write:
+        for batch in batches:
+            await write(batch)
+
+
+async def _pay_out(node: RaftNode) -> None:
+    """Finish all redemptions.  Only one payout is in flight, so other commands wait for at most one."""
+    engine = engine_of(node)
+    if not engine.unfinished_redemptions():
+        return
+    async with _own_session(node, "matchengine redemptions") as write:
+        # It waits until the books may be read: they may be in the middle of another entry.
+        await node.wait_applied(0)
+        while engine.unfinished_redemptions():
+            for payout in engine.payouts():
+                await write(payout)
+            await node.wait_applied(0)
+
+
+@contextlib.asynccontextmanager
+async def _own_session(node: RaftNode, name: str) -> AsyncIterator[Callable[[bytes], Awaitable[None]]]:
+    """A function that logs a batch, and returns when it is executed.  After an error, the session has to expire."""
     requests = SessionRequests(node, sessions_of(node))
-    opened = await requests.open("matchengine order endings", draw_session_id)
+    opened = await requests.open(name, draw_session_id)
     if opened.status is not SessionStatus.OK:
-        raise BusyError(f"the time cannot pass without a session: {opened.status.name}")
-    for done, batch in enumerate(batches):
-        numbers = SubmitRequest(session_id=opened.value, sequence=done + 1, acknowledged=done)
-        await (await requests.propose(numbers, batch))
+        raise BusyError(f"the leader cannot open its session {name!r}: {opened.status.name}")
+    sequences = count(1)
+
+    async def write(batch: bytes) -> None:
+        sequence = next(sequences)
+        numbers = SubmitRequest(session_id=opened.value, sequence=sequence, acknowledged=sequence - 1)
+        status = decode_answer((await (await requests.propose(numbers, batch))).result).status
+        if status is not SessionStatus.OK:
+            raise BusyError(f"the leader has lost its session {name!r}: {status.name}")
+
+    yield write
     await requests.close(opened.value)
 
 

@@ -67,6 +67,9 @@ def _named_by_operator(command: bytes) -> tuple[list[int], list[int]]:
             return [naming.instrument], [naming.base, naming.quote]
         case layout.KIND_FUNDING | layout.KIND_FUNDING_GROUP:
             return [], [each.asset for each in money_codec.unpack_funding(body)]
+        case layout.KIND_REDEMPTION:
+            terms, _ = money_codec.unpack_redemption(body)
+            return [], [terms.asset, terms.currency]
         case layout.KIND_BUST:
             fills, _ = money_codec.unpack_bust(body)
             return [each.instrument for each in fills], []

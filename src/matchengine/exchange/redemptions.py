@@ -1,0 +1,295 @@
+"""Redemptions: an asset's markets end, its holders are paid, and its units are destroyed.
+
+One entry for all holders would stall every other market.  So the first entry decides: it retires the asset, halts its
+markets, and moves what the holders are owed from the payer into a pot.  That entry and each later payout then do a
+bounded part of the work: first they cancel orders and delist, and then they pay the accounts that they name.  The books
+list holders in an order that differs between nodes, which is why the leader has to name them.
+
+Rules of this file.  Only the decision can be refused, and a refusal changes nothing.  From the decision on, only a
+payout changes what an account owns of the asset, so the pot covers all payments.  An account is paid in the entry that
+destroys its units, so naming it again pays nothing.  Each payment is rounded down, and the payer gets back what is left
+of the pot.  The payer's own units are destroyed without a payment.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from itertools import batched
+from struct import Struct
+from typing import Final, NamedTuple
+
+from msgspec.structs import astuple, replace
+
+from matchengine.exchange.assets import AssetTable
+from matchengine.exchange.bookings import Bookings, movement_report
+from matchengine.exchange.books import Books
+from matchengine.exchange.busts import RunAhead
+from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, CommandRecord, pack_batch, pack_setting
+from matchengine.exchange.decimals import REDEMPTION_DECIMALS
+from matchengine.exchange.freezes import Freezes
+from matchengine.exchange.full_reports import MovementPart, pack_amount, unpack_amount
+from matchengine.exchange.funding import Funding
+from matchengine.exchange.futures.state import ContractMarket
+from matchengine.exchange.layout import COMMAND, KIND_RULES
+from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
+from matchengine.exchange.queries import Redemption
+from matchengine.exchange.types import MAX_AMOUNT_UNITS, CommandType, MovementKind, Phase, Reason, Rule
+
+#: The accounts that the leader names in one entry.  Paying them takes a few milliseconds.
+HOLDERS_PER_ENTRY: Final = 500
+#: The orders that one entry cancels, besides their OCO legs.  All replicas must agree on this number.
+ORDERS_PER_ENTRY: Final = 4096
+
+_HOLDERS_PER_STEP: Final = 128
+_COUNT: Final = Struct("<I")
+#: asset, currency, payer, holders, is_finished, and five amounts: price, units, units left, paid, pot
+_RECORD: Final = Struct("<IIII?16s16s16s16s16s")
+_RECORD_NUMBERS: Final = 5
+_RECORDS_PER_CHUNK: Final = 4096
+
+
+class MarketControls(NamedTuple):
+    """What a redemption needs of the engine.  ``cancel_ahead(batch, reason, most)`` executes a mass cancel."""
+
+    contracts: Mapping[int, ContractMarket]
+    run_ahead: RunAhead
+    cancel_ahead: Callable[[bytes, Reason, int], Generator[None]]
+    delist: Callable[[int], None]
+
+
+class Redemptions:
+    """Executes redemptions, and keeps their records in ``assets``."""
+
+    def __init__(self, assets: AssetTable, freezes: Freezes, funding: Funding) -> None:
+        self._assets = assets
+        self._freezes = freezes
+        self._funding = funding
+        self._records = assets.redemptions
+        #: The assets whose redemption is not finished, the oldest first.
+        self._unfinished: dict[int, None] = {}
+
+    def unfinished(self) -> list[Redemption]:
+        """The redemptions that need more payouts, the oldest first."""
+        return [self._records[asset] for asset in self._unfinished]
+
+    def pots(self) -> Counter[int]:
+        """The money that is set aside for holders, by currency."""
+        pots = Counter[int]()
+        for each in self.unfinished():
+            pots[each.currency] += each.pot
+        return pots
+
+    def payouts(self, books: Books) -> Iterator[bytes]:
+        """The next batches of the oldest unfinished redemption: one for its markets, or enough for all its holders."""
+        asset = next(iter(self._unfinished), None)
+        if asset is None:
+            return iter(())
+        holders = [] if self._assets.markets(asset) else books.holders(asset)
+        pages = batched(holders, HOLDERS_PER_ENTRY, strict=False) if holders else [()]
+        return (pack_payout(asset, accounts) for accounts in pages)
+
+    def would_resume(self, batch: bytes) -> bool:
+        """Whether a batch of rules sets the phase of a market that a redemption has halted."""
+        body = batch[BATCH_HEADER_BYTES:]
+        if not self._unfinished or len(body) % COMMAND_BYTES:
+            return False
+        halted = {number for asset in self._unfinished for number in self._assets.markets(asset)}
+        return any(
+            (kind, rule) == (CommandType.SET_RULE, Rule.PHASE) and instrument in halted
+            for kind, rule, _, _, instrument, *_ in COMMAND.iter_unpack(body)
+        )
+
+    def _worth(self, terms: RedemptionTerms | Redemption, units: int) -> int:
+        """What these units are paid, rounded down to the currency's smallest unit."""
+        asset = self._assets.all()[terms.asset - 1]
+        currency = self._assets.all()[terms.currency - 1]
+        worth: int = units * terms.price * 10**currency.decimals // 10 ** (REDEMPTION_DECIMALS + asset.decimals)
+        return worth
+
+    def _owed_units(self, terms: RedemptionTerms | Redemption, books: Books) -> int:
+        """The units of all accounts but the payer."""
+        own = books.balance(terms.payer, terms.asset)
+        return self._assets.totals[terms.asset] - own.free - own.locked
+
+    def _book(self, bookings: Bookings, redeemed: int, account: int, asset: int, amount: int) -> None:
+        if amount:
+            symbol = self._assets.all()[redeemed - 1].symbol
+            movement = MovementPart(amount, MovementKind.REDEMPTION, number=redeemed, source=symbol)
+            bookings.book(movement_report(account, asset, movement))
+
+    # --- the decision ------------------------------------------------------------------------
+
+    def redeem(
+        self, terms: RedemptionTerms, accounts: Sequence[int], bookings: Bookings, controls: MarketControls
+    ) -> Generator[None, None, MoneyOutcome]:
+        """Decide a redemption unless that has been done, and go on as :meth:`pay_out` does."""
+        if earlier := self._records.get(terms.asset):
+            if (earlier.price, earlier.currency, earlier.payer) != (terms.price, terms.currency, terms.payer):
+                return MoneyOutcome(Reason.OTHER_TERMS, asset=terms.asset)
+            outcome = yield from self.pay_out(terms.asset, accounts, bookings, controls)
+            return replace(outcome, is_repeat=True)
+        # An auction that is due may still change the payer's balances.
+        yield from controls.run_ahead(pack_batch(b""))
+        if refusal := self._refusal(terms, bookings.books, controls.contracts):
+            return refusal
+        yield from self._decide(terms, bookings, controls)
+        yield from self._advance(terms.asset, accounts, bookings)
+        return MoneyOutcome(Reason.NONE, asset=terms.asset)
+
+    def _refusal(
+        self, terms: RedemptionTerms, books: Books, contracts: Mapping[int, ContractMarket]
+    ) -> MoneyOutcome | None:
+        asset = terms.asset
+        currency = terms.currency
+        if asset not in self._assets.totals or currency not in self._assets.totals:
+            return MoneyOutcome(Reason.UNKNOWN_ASSET)
+        if asset == currency:
+            return MoneyOutcome(Reason.INVALID_ASSET)
+        if currency in self._records:
+            return MoneyOutcome(Reason.ASSET_RETIRED, asset=currency)
+        if (user := self._user_of(asset, books, contracts)) is not None:
+            return MoneyOutcome(Reason.ASSET_IN_USE, user, asset=asset)
+        if self._funding.has_withdrawals(asset):
+            return MoneyOutcome(Reason.WITHDRAWALS_ARE_OPEN, asset=asset)
+        owed = min(self._worth(terms, self._owed_units(terms, books)), MAX_AMOUNT_UNITS)
+        if owed and terms.payer in self._freezes.accounts:
+            return MoneyOutcome(Reason.ACCOUNT_FROZEN, account=terms.payer)
+        available = books.balance(terms.payer, currency).free
+        if available < owed:
+            return MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 0, terms.payer, currency, owed, available)
+        return None
+
+    def _user_of(self, asset: int, books: Books, contracts: Mapping[int, ContractMarket]) -> int | None:
+        """A listed instrument that is priced in the asset, or 0 if a redemption is paid in it, or else None."""
+        for number in self._assets.markets(asset):
+            if (named := books.assets(number)) and named.quote == asset:
+                return number
+        # All contracts have the same asset.
+        first = min(contracts, default=0)
+        if first and contracts[first].contract.asset.number == asset:
+            return first
+        return 0 if asset in self.pots() else None
+
+    def _decide(self, terms: RedemptionTerms, bookings: Bookings, controls: MarketControls) -> Generator[None]:
+        units = self._owed_units(terms, bookings.books)
+        pot = self._worth(terms, units)
+        self._records[terms.asset] = Redemption(
+            terms.asset, terms.currency, terms.payer, price=terms.price, units=units, units_left=units, pot=pot
+        )
+        self._unfinished[terms.asset] = None
+        for number in self._assets.markets(terms.asset):
+            halt = pack_setting(CommandType.SET_RULE, Rule.PHASE, Phase.HALTED, number)
+            yield from controls.run_ahead(pack_batch(halt, KIND_RULES))
+        yield from self._end_markets(terms.asset, bookings.books, controls)
+        # Last, because the reports of cancels come before those of bookings, and an account's have to be in sequence.
+        self._book(bookings, terms.asset, terms.payer, terms.currency, -pot)
+
+    # --- payouts -----------------------------------------------------------------------------
+
+    def pay_out(
+        self, asset: int, accounts: Sequence[int], bookings: Bookings, controls: MarketControls
+    ) -> Generator[None, None, MoneyOutcome]:
+        """Do the next part of a redemption.  The ``accounts`` are ignored while any of its markets is still listed."""
+        if asset in self._unfinished:
+            yield from self._end_markets(asset, bookings.books, controls)
+            yield from self._advance(asset, accounts, bookings)
+        return MoneyOutcome(Reason.NONE if asset in self._records else Reason.UNKNOWN_ASSET, asset=asset)
+
+    def _advance(self, asset: int, accounts: Sequence[int], bookings: Bookings) -> Generator[None]:
+        """If the markets have ended: pay the accounts, and finish if no units are left."""
+        if self._assets.markets(asset):
+            return
+        for page in batched(accounts, _HOLDERS_PER_STEP, strict=False):
+            self._pay(self._records[asset], page, bookings)
+            yield
+        if not self._assets.totals[asset]:
+            self._finish(self._records[asset], bookings)
+
+    def _end_markets(self, asset: int, books: Books, controls: MarketControls) -> Generator[None]:
+        """Cancel the next orders in the asset's markets, and delist those that have none left."""
+        left = ORDERS_PER_ENTRY
+        for number in self._assets.markets(asset):
+            if left > 0 and books.has_orders(number):
+                # What is due comes first, and has its own reasons.
+                yield from controls.run_ahead(pack_batch(b""))
+                before = books.totals()[0]
+                cancel = CommandRecord(CommandType.CANCEL_ALL, instrument=number)
+                yield from controls.cancel_ahead(pack_batch(cancel.pack(), KIND_RULES), Reason.ASSET_RETIRED, left)
+                left -= before - books.totals()[0]
+            if not books.has_orders(number):
+                controls.delist(number)
+
+    def _pay(self, redemption: Redemption, accounts: Sequence[int], bookings: Bookings) -> None:
+        asset = redemption.asset
+        holders = units_redeemed = paid = 0
+        for account in accounts:
+            # Nothing is locked: the asset has neither orders nor withdrawals.
+            units = bookings.books.balance(account, asset).free
+            self._assets.totals[asset] -= units
+            self._book(bookings, asset, account, asset, -units)
+            if units and account != redemption.payer:
+                payment = self._worth(redemption, units)
+                self._book(bookings, asset, account, redemption.currency, payment)
+                holders += 1
+                units_redeemed += units
+                paid += payment
+        self._records[asset] = replace(
+            redemption,
+            holders=redemption.holders + holders,
+            units_left=redemption.units_left - units_redeemed,
+            paid=redemption.paid + paid,
+            pot=redemption.pot - paid,
+        )
+
+    def _finish(self, redemption: Redemption, bookings: Bookings) -> None:
+        self._book(bookings, redemption.asset, redemption.payer, redemption.currency, redemption.pot)
+        self._records[redemption.asset] = replace(redemption, pot=0, is_finished=True)
+        del self._unfinished[redemption.asset]
+
+    # --- snapshots ---------------------------------------------------------------------------
+
+    def freeze(self) -> Iterator[bytes]:
+        """Copy the records, and return them in snapshot format, in chunks that any thread may read."""
+        return _chunks(list(self._records.values()))
+
+    def load(self, take: Callable[[int], bytes]) -> None:
+        """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
+        known = self._assets.totals
+        for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
+            fields = _RECORD.unpack(take(_RECORD.size))
+            amounts = [*map(unpack_amount, fields[_RECORD_NUMBERS:])]
+            each = Redemption(*fields[:_RECORD_NUMBERS], *amounts)
+            are_assets = each.asset in known and each.currency in known and each.asset != each.currency
+            are_amounts = 0 <= min(amounts) <= max(amounts) < MAX_AMOUNT_UNITS
+            if not (are_assets and are_amounts) or each.asset in self._records:
+                raise ValueError(f"snapshot: {each} appears twice, or is not valid")
+            self._records[each.asset] = each
+            if not each.is_finished:
+                self._unfinished[each.asset] = None
+
+    def verify(self, books: Books) -> None:
+        """Raise ValueError unless each redemption has left nothing behind, or can still be finished."""
+        for asset, each in self._records.items():
+            if each.is_finished:
+                is_sound = not (
+                    self._assets.totals[asset] or each.units_left or each.pot or self._assets.markets(asset)
+                )
+            else:
+                is_sound = self._can_finish(each, books)
+            if not is_sound:
+                raise ValueError(f"the balances or the markets of asset {asset} do not fit {each}")
+
+    def _can_finish(self, redemption: Redemption, books: Books) -> bool:
+        asset = redemption.asset
+        return (
+            redemption.units_left == self._owed_units(redemption, books)
+            and redemption.pot >= self._worth(redemption, redemption.units_left)
+            and redemption.currency not in self._records
+            and not self._funding.has_withdrawals(asset)
+            and all(books.rule(number, Rule.PHASE) == Phase.HALTED for number in self._assets.markets(asset))
+        )
+
+
+def _chunks(records: list[Redemption]) -> Iterator[bytes]:
+    yield _COUNT.pack(len(records))
+    for chunk in batched(map(astuple, records), _RECORDS_PER_CHUNK, strict=False):
+        yield b"".join(_RECORD.pack(*row[:_RECORD_NUMBERS], *map(pack_amount, row[_RECORD_NUMBERS:])) for row in chunk)
