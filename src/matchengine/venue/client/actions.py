@@ -309,8 +309,9 @@ class CommandWords:
         if not fills:
             return
         fill = fills[0]  # both sides of a trade have the same terms
-        quantity = self._value(fill.instrument, Unit.LOTS, fill.last_qty)
-        price = self._value(fill.instrument, Unit.TICKS, fill.last_px)
+        instrument = self._instruments.get(fill.instrument)
+        quantity = _value(instrument, Unit.LOTS, fill.last_qty)
+        price = _value(instrument, Unit.TICKS, fill.last_px)
         text = f"bust trade {fill.trade_id} of {quantity} {self._symbol(fill.instrument)} at {price}"
         if cover is not None:
             text += f", covered by account {cover}"
