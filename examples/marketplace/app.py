@@ -12,13 +12,15 @@ from fastapi import Depends, FastAPI, Header, HTTPException, Path, Query
 from fastapi.responses import JSONResponse
 from fastapi.sse import EventSourceResponse, ServerSentEvent
 from ledger import client, complete_payment, copy_fills, db, reader, record_payment, send_payments, transaction, value
+from pydantic import AwareDatetime
 
 from matchengine import BUY, SELL, BusyError, DeadlineError, MatchEngineError, RefusedError
 from matchengine.service import InvalidArgumentError
 
 OPERATOR_TOKEN = os.environ["MARKETPLACE_OPERATOR_TOKEN"]
-#: The account that holds a dollar for each pair of shares.  Users' accounts count from 1.
-ESCROW = 999_999_999
+#: A question's dollars are in an account above this one.  Users' accounts count from 1.
+ESCROWS = 1_000_000_000
+SHARES = ("YES", "NO")
 STATUSES = {"0": "open", "1": "open", "2": "filled", "4": "cancelled"}
 
 Token = Annotated[str, Header(min_length=1)]
@@ -74,7 +76,7 @@ async def balances(account: User):
 
 
 @app.put("/deposits/{deposit_id}", dependencies=[Depends(operator)], status_code=204)
-async def deposit(deposit_id: Id, account: Annotated[int, Query(gt=0, lt=ESCROW)], amount: Dollars):
+async def deposit(deposit_id: Id, account: Annotated[int, Query(gt=0, lt=ESCROWS)], amount: Dollars):
     if not value("SELECT 1 FROM users WHERE account = ?", account):
         raise HTTPException(404, f"no user has account {account}")
     with transaction():
@@ -83,29 +85,41 @@ async def deposit(deposit_id: Id, account: Annotated[int, Query(gt=0, lt=ESCROW)
 
 
 @app.put("/markets/{market}", dependencies=[Depends(operator)], status_code=204)
-async def open_market(market: Market):
+async def open_market(market: Market, closes_at: AwareDatetime | None = None):
+    rules = {"low_price": "0.01", "high_price": "0.99", "closes_at": closes_at or 0}
     for symbol in (f"{market}-YES", f"{market}-NO"):
         await client.add_asset(symbol, 0)
-        listed = await client.add_instrument(symbol, "0.01", "1", base=symbol, quote="USD")
+        listed = await client.add_instrument(symbol, "0.01", "1", base=symbol, quote="USD", **rules)
         if listed.reason:
             raise HTTPException(409, listed.reason)
     db.execute("INSERT OR IGNORE INTO markets (name) VALUES (?)", [market])
 
 
-@app.put("/markets/{market}/pairs/{purchase_id}", status_code=204)
-async def buy_pairs(account: User, market: Market, purchase_id: Id, quantity: Shares):
-    payment_id = f"pairs/{account}/{market}/{purchase_id}"
+@app.put("/markets/{market}/winner/{winner}", dependencies=[Depends(operator)], status_code=204)
+async def settle(market: Market, winner: Literal["YES", "NO", "VOID"]):
+    db.execute("UPDATE markets SET winner = ? WHERE name = ? AND winner IS NULL", (winner, market))
+    if not (number := value("SELECT number FROM markets WHERE name = ? AND winner = ?", market, winner)):
+        raise HTTPException(409, f"market {market} does not exist, or has another winner")
+    await send_payments()  # pairs that were bought at the last moment count too
+    for share in SHARES:
+        price = {share: "1", "VOID": "0.50"}.get(winner, "0")
+        await client.redeem(f"{market}-{share}", price, "USD", ESCROWS + number)
+
+
+@app.put("/markets/{market}/{action}/{action_id}", status_code=204)
+async def pairs(account: User, market: Market, action: Literal["pairs", "merges"], action_id: Id, quantity: Shares):
+    payment_id = f"{action}/{account}/{market}/{action_id}"
     with transaction():
         is_open = value("SELECT winner IS NULL FROM markets WHERE name = ?", market)
-        is_repeat = value("SELECT 1 FROM payments WHERE id = ?", payment_id)
-        if not (is_open or is_repeat):
+        if not (is_open or value("SELECT 1 FROM payments WHERE id = ?", payment_id)):
             raise HTTPException(409, f"market {market} is not open")
-        record_payment(
-            payment_id,
-            ("transfer", account, ESCROW, "USD", str(quantity)),
-            ("deposit", account, f"{market}-YES", str(quantity)),
-            ("deposit", account, f"{market}-NO", str(quantity)),
-        )
+        escrow = ESCROWS + value("SELECT number FROM markets WHERE name = ?", market)
+        if action == "pairs":
+            shares = [("deposit", account, f"{market}-{share}", quantity) for share in SHARES]
+            record_payment(payment_id, ("transfer", account, escrow, "USD", quantity), *shares)
+        else:
+            shares = [("transfer", account, escrow, f"{market}-{share}", quantity) for share in SHARES]
+            record_payment(payment_id, ("transfer", escrow, account, "USD", quantity), *shares)
     await complete_payment(payment_id)
 
 
@@ -145,20 +159,3 @@ async def push_fills(account: User, last_event_id: Annotated[int, Header(ge=0, l
             last_event_id = fill["sequence"]
             yield ServerSentEvent(data=dict(fill), id=str(last_event_id))
         await asyncio.sleep(0.1)
-
-
-@app.put("/markets/{market}/winner/{winner}", dependencies=[Depends(operator)], status_code=204)
-async def settle(market: Market, winner: Literal["YES", "NO"]):
-    db.execute("UPDATE markets SET winner = ? WHERE name = ? AND winner IS NULL", (winner, market))
-    if value("SELECT winner FROM markets WHERE name = ?", market) != winner:
-        raise HTTPException(409, f"market {market} does not exist, or has another winner")
-    for symbol in (f"{market}-YES", f"{market}-NO"):
-        delisted = await client.delist_instrument(symbol, cancel_orders=True)
-        if delisted.reason:
-            raise HTTPException(409, delisted.reason)
-    await send_payments()  # pairs that were bought at the last moment count too
-    async for held in reader.all_balances(f"{market}-{winner}"):
-        payment_id = f"payout/{market}/{held.account}"
-        with transaction():
-            record_payment(payment_id, ("transfer", ESCROW, held.account, "USD", held.free))
-        await complete_payment(payment_id)

@@ -1,6 +1,6 @@
 -- Balances and orders are in the exchange, and have no copy here.
 CREATE TABLE IF NOT EXISTS users (account INTEGER PRIMARY KEY, token_hash TEXT NOT NULL UNIQUE);
-CREATE TABLE IF NOT EXISTS markets (name TEXT PRIMARY KEY, winner TEXT);
+CREATE TABLE IF NOT EXISTS markets (number INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, winner TEXT);
 
 -- The outbox. Each step of a payment has one funding number, counted from first_number.
 CREATE TABLE IF NOT EXISTS payments (

@@ -10,6 +10,7 @@ import sys
 import time
 from collections import Counter
 from contextlib import closing
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pytest
@@ -103,7 +104,8 @@ class Market:
         token = USERS[account]
         side = "sell" if account % 2 else "buy"
         await self.twice("operator", f"/deposits/{account}-{turn}?account={account}&amount=10", 204)
-        await self.twice(token, f"/markets/RAIN/pairs/{turn}?quantity=5", 204)
+        await self.twice(token, f"/markets/RAIN/pairs/{turn}?quantity=6", 204)
+        await self.twice(token, f"/markets/RAIN/merges/{turn}?quantity=1", 204)
         await self.twice(token, f"/orders/{turn}?symbol=RAIN-YES&side={side}&quantity=3&price=0.60", 200)
         await self.twice(token, f"/markets/RAIN/pairs/unpaid-{turn}?quantity=1000", 409)
         await self.twice(token, f"/orders/rest-{turn}?symbol=RAIN-YES&side=sell&quantity=1&price=0.99", 200)
@@ -193,12 +195,11 @@ async def check_records(market, turns):
     # Of each deposit of 10, a seller has lost 3 times 0.40 to a buyer.  Nothing is left in escrow.
     assert dollars == {account: turns * Decimal("8.80" if account % 2 else "11.20") for account in USERS}
 
-    # When both workers delist a market at once, the later one gets rejections, which belong to no user.
     reports = [report for entries in journal for report in entries.rows() if report.account in USERS]
     orders = Counter((each.account, each.cl_ord_id) for each in reports if each.exec_type in ("0", "8"))
     assert list(orders.values()) == [1] * (3 * turns * len(USERS))
 
-    funded = [each for entries in journal for each in entries.movements() if each.source]
+    funded = [each for entries in journal for each in entries.movements() if each.source == "marketplace"]
     movements = [(each.number, each.account, each.asset, Decimal(each.amount)) for each in funded]
     assert sorted(movements) == sorted(stored_movements())
 
@@ -217,12 +218,12 @@ async def test_no_request_acts_twice_and_no_money_is_lost(market):
     await market.twice("operator", "/deposits/crumb?account=1&amount=1.001", 422)
     await market.twice("operator", "/markets/RAIN", 204)
 
-    # The first 16 responses of a turn are mostly for payments, and the next 8 for the orders that trade.
+    # The first 24 responses of a turn are mostly for payments, and the next 8 for the orders that trade.
     faults = [
         (market.kill_one_worker, 2),
         (market.kill_leader, 6),
-        (market.kill_workers, 16),
-        (market.kill_leader, 16),
+        (market.kill_workers, 24),
+        (market.kill_leader, 24),
         (market.stall_nodes, 12),
     ]
     for turn, (fault, after_responses) in enumerate(faults):
@@ -231,7 +232,7 @@ async def test_no_request_acts_twice_and_no_money_is_lost(market):
 
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(market.twice("operator", "/markets/RAIN/winner/YES", 204))
-        await until(lambda: stored("SELECT id FROM payments WHERE id LIKE 'payout/%'"), "the payouts have begun")
+        await until(lambda: stored("SELECT name FROM markets WHERE winner = 'YES'"), "the settlement has begun")
         await market.kill_workers()
     await market.twice("operator", "/markets/RAIN/winner/YES", 204)
     await market.twice("operator", "/markets/RAIN/winner/NO", 409)
@@ -242,3 +243,29 @@ async def test_no_request_acts_twice_and_no_money_is_lost(market):
     # The request id would refuse other terms, so this shows that the lookup answers late repeats.
     await market.twice("alice", "/orders/4?symbol=RAIN-NO&side=buy&quantity=1&price=0.50", 200)
     await check_records(market, turns=len(faults))
+
+
+async def test_a_question_keeps_its_prices_and_its_date_and_can_be_void(market):
+    async def balances(token):
+        found = (await market.call(min(market.workers), token, "GET", "/balances")).json()
+        return {asset: each["free"] for asset, each in found.items()}
+
+    for account, token in [*USERS.items()][:2]:
+        await market.twice(token, "/me", 200)
+        await market.twice("operator", f"/deposits/{account}?account={account}&amount=100", 204)
+    for question in ("RAIN", "SNOW?closes_at=2040-01-01T00:00Z"):
+        await market.twice("operator", f"/markets/{question}", 204)
+    await market.twice("alice", "/markets/RAIN/pairs/1?quantity=10", 204)
+    await market.twice("alice", "/markets/SNOW/pairs/1?quantity=10", 204)
+    await market.twice("alice", "/markets/SNOW/merges/1?quantity=11", 409)
+    await market.twice("alice", "/markets/SNOW/merges/2?quantity=2", 204)
+    await market.twice("alice", "/orders/cents?symbol=SNOW-YES&side=sell&quantity=1&price=60", 409)
+    await market.twice("alice", "/orders/1?symbol=SNOW-YES&side=sell&quantity=5&price=0.60", 200)
+    await market.twice("bob", "/orders/1?symbol=SNOW-YES&side=buy&quantity=3&price=0.60", 200)
+    async with ExchangeReader(market.cluster.addresses, tls=market.cluster.tls, timeout_s=TIMEOUT_S) as reader:
+        closes_at = (await reader.instrument_status("SNOW-NO")).rules.closes_at
+    assert closes_at == datetime(2040, 1, 1, tzinfo=UTC).timestamp() * 10**9
+
+    await market.twice("operator", "/markets/SNOW/winner/VOID", 204)
+    assert await balances("alice") == {"USD": "90.30", "RAIN-YES": "10", "RAIN-NO": "10"}
+    assert await balances("bob") == {"USD": "99.70"}
