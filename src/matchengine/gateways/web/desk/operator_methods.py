@@ -27,10 +27,10 @@ from matchengine.gateways.web.server.signatures import ApiKey, sign
 from matchengine.replication.auth.identity import is_client_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
-from matchengine.venue.client.arguments import PhaseName, assets_of, phase_of
+from matchengine.venue.client.arguments import PhaseName, RuleArguments, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
-from matchengine.venue.client.new_listings import list_new_instrument
+from matchengine.venue.client.new_listings import can_list_with_rules, list_new_instrument
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
@@ -241,13 +241,17 @@ async def add_asset(desk: Desk, call: Call) -> dict[str, str]:
 
 
 async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
-    """List an instrument with assets, fees and positions.  A repetition completes a listing that was interrupted."""
+    """List an instrument with its assets and rules.  A repetition completes a listing that was interrupted."""
     parameters = call.parameters
     reader = desk.server.reader_of(call)
     symbol, base, quote, tick, lot = map(parameters.text, ("symbol", "base", "quote", "tick", "lot"))
     sizes = (parameters.decimal("tick"), parameters.decimal("lot"))
     fee_account = _account(call, "feeAccount", 0)
     maker, taker = (parameters.number(name, 0, high=_WHOLE_FEE) for name in ("makerFee", "takerFee"))
+    closes_at = parameters.time_ns("closesAt") if parameters.has("closesAt") else 0
+    wanted_rules: RuleArguments = {"positions": True, "maker_fee": maker, "taker_fee": taker}
+    if closes_at:
+        wanted_rules["closes_at"] = closes_at
     text = f"listed {symbol}, which trades {base} for {quote}"
     assets = {each.symbol for each in await reader.assets()}
     for name, asset in ("base", base), ("quote", quote):
@@ -259,29 +263,44 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
         old = status.instrument
         rules = status.rules
         terms = old.assets.base, old.assets.quote, old.assets.fee_account, rules.maker_fee, rules.taker_fee
+        has_other_close = closes_at not in (0, rules.closes_at)
         has_rules = rules.positions or rules.maker_fee or rules.taker_fee
         lacks_only_rules = not has_rules and wanted.items() <= assets_of(old).items()
         is_complete = old.HasField("assets") and not lacks_only_rules
-        has_other_terms = is_complete and terms != (base, quote, fee_account, maker, taker)
+        has_other_terms = is_complete and (has_other_close or terms != (base, quote, fee_account, maker, taker))
         if has_other_terms or (Decimal(old.tick_size), Decimal(old.lot_size)) != sizes:
             raise RefusedError(f"{symbol} is listed already, with other terms")
         if is_complete:
             return {"text": f"done before: {text}"}
     async with _session(desk, call) as client:
-        if not is_listed and (reason := (await list_new_instrument(client, symbol, tick, lot, wanted)).reason):
+        has_one_step = not is_listed and (bool(closes_at) or await can_list_with_rules(client))
+        first_terms = {**wanted, **wanted_rules} if has_one_step else wanted
+        if not is_listed and (reason := (await list_new_instrument(client, symbol, tick, lot, first_terms)).reason):
             raise RefusedError(f"{reason}: {explain_listing(symbol, reason) or 'the exchange has refused it'}")
         try:
-            await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
+            if not has_one_step:
+                await client.set_rules(symbol, **wanted_rules)
             if is_listed:
                 await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
-                await client.set_rules(
-                    symbol, positions=rules.positions, maker_fee=rules.maker_fee, taker_fee=rules.taker_fee
-                )
+                earlier: Any = {name: getattr(rules, name) for name in wanted_rules}
+                await client.set_rules(symbol, **earlier)
             raise
     await desk.market_data.symbols()  # so that the next request finds it
     return {"text": text}
+
+
+async def redeem(desk: Desk, call: Call) -> dict[str, str]:
+    """End an asset's markets, pay its holders and retire it."""
+    asset, price, currency = map(call.parameters.text, ("asset", "price", "currency"))
+    payer = _account(call, "payer")
+    async with _session(desk, call) as client:
+        outcome = await client.redeem(asset, price, currency, payer)
+    await desk.market_data.symbols()  # so that the next request misses its markets
+    holders = f"{outcome.holders} holder{'' if outcome.holders == 1 else 's'}"
+    text = f"redeemed {asset}: account {payer} has paid {outcome.paid} {currency} to {holders}"
+    return {"text": f"done before, so nothing moves: {text}" if outcome.repeated else text}
 
 
 async def set_phase(desk: Desk, call: Call) -> dict[str, str]:
@@ -449,6 +468,7 @@ OPERATOR_OPERATIONS: Final[Sequence[ApiOperation[Desk]]] = (
     _operation("GET", "actions", actions),
     _operation("POST", "asset", add_asset),
     _operation("POST", "instrument", list_instrument),
+    _operation("POST", "redeem", redeem),
     _operation("POST", "phase", set_phase),
     _operation("POST", "block", block),
     _operation("POST", "deposit", deposit),

@@ -34,6 +34,7 @@ def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, An
         "hasAssets": status.instrument.HasField("assets"),
         "heldFee": 0 if assets.fee_mode == pb.FEE_MODE_RECEIVED else assets.max_fee,
         "phase": phase_name(status.rules.phase),
+        "closesAt": milliseconds(status.rules.closes_at) or None,
         "phaseEnds": milliseconds(status.phase_ends) or None,
         "lastPrice": status.last_price or None,
         "auctionPrice": status.auction_price or None,

@@ -21,6 +21,7 @@ const MARKET = {
   Tick: ({ tick }) => tick,
   Lot: ({ lot }) => lot,
   "Last price": ({ lastPrice }) => grouped(lastPrice),
+  Closes: ({ closesAt }) => (closesAt ? new Date(closesAt).toLocaleString() : ["–", "quiet"]),
 };
 const ACCOUNT = {
   Account: ({ account }) => account,
@@ -70,7 +71,8 @@ export class Operator {
   makeDialogs() {
     const sends = {
       asset: (values, tell) => this.say("asset", values, tell),
-      instrument: (values, tell) => this.say("instrument", values, tell),
+      instrument: (values, tell) => this.list(values, tell),
+      redeem: (values, tell) => this.say("redeem", values, tell),
       deposit: (values, tell) => this.deposit(values, tell),
       key: (values, tell) => this.makeKey(values, tell),
       block: (values, tell) => this.say("block", { ...values, blocked: true }, tell),
@@ -82,7 +84,7 @@ export class Operator {
     for (const [name, send] of Object.entries(sends)) {
       this.dialogs[name] = new Dialog(`new-${name}`, FAILED, send);
     }
-    for (const name of ["asset", "instrument", "deposit", "key", "bust"]) {
+    for (const name of ["asset", "instrument", "redeem", "deposit", "key", "bust"]) {
       byId(`open-${name}`).onclick = () => this.dialogs[name].open();
     }
     const { deposit } = this.dialogs;
@@ -149,8 +151,9 @@ export class Operator {
     this.next = nextAccount;
     byId("next-accounts").disabled = nextAccount === null;
     byId("previous-accounts").disabled = this.pages.length === 1;
-    const { deposit, instrument } = this.dialogs;
-    for (const select of [deposit.fields.asset, instrument.fields.base, instrument.fields.quote]) {
+    const { deposit, instrument, redeem } = this.dialogs;
+    const { base, quote } = instrument.fields;
+    for (const select of [deposit.fields.asset, base, quote, redeem.fields.asset, redeem.fields.currency]) {
       // None is chosen at first, so that none is taken by mistake.
       setOptions(select, ["", ...assets.map(({ asset }) => asset)]);
     }
@@ -167,6 +170,10 @@ export class Operator {
 
   async say(path, values, tell) {
     return sentence(await this.change(path, values, tell));
+  }
+
+  list({ closesAt, ...terms }, tell) {
+    return this.say("instrument", closesAt ? { ...terms, closesAt: Date.parse(closesAt) } : terms, tell);
   }
 
   async deposit(values, tell) {
