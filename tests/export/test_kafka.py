@@ -1,5 +1,6 @@
 """``matchengine export kafka`` with a real node and a real broker."""
 
+import asyncio
 import json
 import os
 import re
@@ -33,7 +34,7 @@ from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.tools.chaos.broker import OwnBroker
-from money_story import RICH, tell_story
+from money_story import RICH, tell_redemption_story, tell_story
 
 pytestmark = pytest.mark.ci
 
@@ -238,6 +239,15 @@ async def records_of(address):
             for kind, key, value in KafkaRecords(entries, 1):
                 found[kind][key].append(json.loads(value))
     return found
+
+
+async def test_the_records_name_a_redemption(exchange):
+    await asyncio.to_thread(tell_redemption_story, exchange.address)
+    records = await records_of(exchange.address)
+    assert fields(records["movements"]["2"][-2:], "kind asset amount source") == [
+        ("redemption", "RAIN", "-6", "RAIN"),
+        ("redemption", "EUR", "6.00", "RAIN"),
+    ]
 
 
 async def test_the_records_have_exact_values_in_the_fields_of_the_manual(market):

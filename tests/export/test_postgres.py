@@ -27,7 +27,7 @@ from matchengine.export.postgres_tables import PostgresTables, _written
 from matchengine.export.target import PositionMovedError
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.venue.client.drop_copy import LogEntries
-from money_story import RICH, tell_story
+from money_story import REDEEMED, RICH, tell_redemption_story, tell_story
 from postgres_server import GUARDED, postgres_server, query
 
 pytestmark = pytest.mark.ci
@@ -493,6 +493,14 @@ def test_a_foreign_table_of_futures_is_kept_and_stops_the_export_only_at_a_repor
     query(url, "DROP TABLE matchengine.futures")
     assert "writing them again" in must(export(exchange, url)).err
     assert wallets(url) == WALLETS
+
+
+def test_a_redemption_is_exported_after_its_asset_has_been_retired(exchange, url):
+    tell_redemption_story(exchange.address)
+    must(export(exchange, url))
+    redeemed = "matchengine.movements WHERE kind = 'redemption' AND source = 'RAIN'"
+    assert query(url, f"SELECT account, asset, amount FROM {redeemed} ORDER BY 1, 2") == REDEEMED
+    assert query(url, "SELECT sum(amount) FROM matchengine.movements WHERE asset = 'RAIN'") == [(0,)]
 
 
 def test_the_tables_of_the_last_release_go_on_with_futures(exchange, url, tmp_path_factory):

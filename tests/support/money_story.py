@@ -24,3 +24,20 @@ def tell_story(address):
         buyer.withdraw(1, "USD", "30", source="bank", number=2)
         buyer.post_withdrawal("bank", 2)
         buyer.withdraw(1, "USD", "5", source="bank", number=3)
+
+
+def tell_redemption_story(address):
+    """Account 1 buys 4 of account 2's 10 RAIN at 0.60, and a bid rests.  Account 50 then redeems RAIN at 1 EUR."""
+    with ExchangeClient(address) as client:
+        client.add_asset("EUR", 2)
+        client.add_asset("RAIN", 0)
+        client.add_instrument("RAIN", "0.01", "1", base="RAIN", quote="EUR", positions=True)
+        for account, asset in ((1, "EUR"), (2, "RAIN"), (50, "EUR")):
+            client.deposit(account, asset, "10")
+        client.new_order("RAIN", SELL, "4", "0.60", account=2, cl_ord_id="rain")
+        client.new_order("RAIN", BUY, "5", "0.60", account=1, cl_ord_id="rain")
+        client.redeem("RAIN", "1", "EUR", 50)
+
+
+#: Account, asset and amount of that story's movements of the kind redemption, in order.
+REDEEMED = [(1, "EUR", 4), (1, "RAIN", -4), (2, "EUR", 6), (2, "RAIN", -6), (50, "EUR", -10)]

@@ -132,6 +132,27 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
 
 
 @pytest.mark.ci
+def test_a_market_is_listed_with_its_close_and_redeemed_once(desk):
+    closes_at = round(datetime(2040, 1, 1, tzinfo=UTC).timestamp() * 1000)
+    desk.do("asset", asset="USD", decimals=2)
+    desk.do("asset", asset="ACME", decimals=0)
+    assert desk.do("instrument", **ACME, closesAt=closes_at)["text"].startswith("listed")
+    assert desk.do("instrument", **ACME, closesAt=closes_at)["text"].startswith("done before")
+    assert "with other terms" in desk.do("instrument", **ACME, closesAt=closes_at + 1000)["msg"]
+    assert [each["closesAt"] for each in desk.get("/markets")["markets"]] == [closes_at]
+
+    desk.client.deposit(1, "ACME", "10")
+    terms = {"asset": "ACME", "price": "0.5", "currency": "USD", "payer": 9}
+    assert "INSUFFICIENT_FUNDS" in desk.do("redeem", **terms)["msg"]
+    desk.client.deposit(9, "USD", "5")
+    text = "redeemed ACME: account 9 has paid 5.00 USD to 1 holder"
+    assert desk.do("redeem", **terms) == {"text": text}
+    assert desk.do("redeem", **terms) == {"text": f"done before, so nothing moves: {text}"}
+    assert desk.get("/markets")["markets"] == []
+    assert desk.read("accounts")["assets"] == [{"asset": "USD", "decimals": 2}]
+
+
+@pytest.mark.ci
 def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     desk.list_acme()
     other = ACME | {"symbol": "OTHER"}

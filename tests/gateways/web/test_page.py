@@ -88,6 +88,18 @@ async def open_a_market(operator, relay):
     return key, secret
 
 
+async def open_and_redeem_a_question(operator, client):
+    await send(operator, "Add an asset", "Add", asset="RAIN")
+    await has(operator, "#notice", "RAIN has 8 decimals")
+    terms = {"base": "RAIN", "quote": "USDT", "closesAt": "2040-06-15T18:00"}
+    await send(operator, "List a market", "List", symbol="RAIN", **terms)
+    await has(operator, "#markets tr", re.compile("RAIN / USDT.*2040"))
+    await client.deposit(20, "RAIN", "4")
+    await client.deposit(21, "USDT", "2")
+    await send(operator, "Redeem an asset", "Redeem", asset="RAIN", price="0.50", currency="USDT", payer="21")
+    await has(operator, "#notice", "account 21 has paid 2.00000000 USDT to 1 holder")
+
+
 async def buy_on_a_phone(trader):
     await has(trader, "#who", "alice")
     await has(trader, "#nodes tr", "leader")
@@ -238,7 +250,9 @@ async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tm
         await trader.set_viewport_size(PHONE)
         await log_in(trader, key, secret)
         await buy_on_a_phone(trader)
-        if extent == "all steps":
+        if extent == "the first trade":
+            await open_and_redeem_a_question(operator, seller)
+        else:
             await seller.market_order(SYMBOL, BUY, "0.00001", cl_ord_id=3)
             await operator.set_viewport_size(PHONE)
             await halt_and_block(operator, trader)

@@ -48,6 +48,24 @@ async def test_a_frozen_account_is_told_that_it_cannot_trade():
 
 
 @pytest.mark.ci
+async def test_a_holder_hears_of_a_redemption_as_of_a_deposit():
+    async with funded() as (trader, other, _):
+        await trader.ask("order", "POST", **ETH, **LIMIT, quantity=3, price=100)
+        await other.deposit(50, "EUR", "2000")
+        async with trader.events() as socket:
+            await other.redeem("ETH", "150", "EUR", 50)
+            events = await hear(socket, 6)
+        assert [each for each in events if isinstance(each, str)] == [
+            "CANCELED CANCELED 3.00000000 0.00000000 None",
+            "ETH -1.99800000",
+            "EUR 299.70000000",
+        ]
+        assert await owned(trader) == {"EUR": ("1099.70000000", "0.00000000")}
+        assert (await trader.ask("myTrades", symbol="COIN"))[0]["commissionAsset"] == "ETH"
+        assert (await trader.ask("order", "POST", **ETH, **LIMIT, quantity=1, price=100))["code"] < 0
+
+
+@pytest.mark.ci
 async def test_answers_and_events_follow_the_money():
     async with funded() as (trader, other, _), trader.events() as socket:
         (listed,) = (await trader.ask("exchangeInfo", symbol="COIN"))["symbols"]
