@@ -3,12 +3,13 @@
 import asyncio
 import sys
 from collections import Counter
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from pathlib import Path
 
 import pytest
 from running_nodes import SOURCES, TIMEOUT_S, cluster_of, started
 
+from async_waiting import until
 from matchengine import BUY, ExchangeClient, ExchangeReader, RefusedError, fundings
 from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import PROGRAM, ChildProcess
@@ -69,10 +70,9 @@ async def test_each_of_3000_holders_is_paid_once_whoever_dies(tmp_path, go_progr
 
         async def until_paid(pages):
             async def are_paid():
-                with suppress(RefusedError):
-                    return (await reader.redemption("YES")).holders == pages * HOLDERS_PER_ENTRY
+                return (await reader.redemption("YES")).holders == pages * HOLDERS_PER_ENTRY
 
-            await cluster.until(f"{pages} pages are paid", are_paid)
+            await until(are_paid, f"{pages} pages are paid", despite=RefusedError)
 
         await open_markets(client)
         await cluster.let_lead(native)
