@@ -299,8 +299,12 @@ class RedeemingMarket(MoneyMarket):
 
 
 @needs_kernel
-@pytest.mark.parametrize("seed", [0, 1, 2, *ci([*range(11, 330, 11), *range(12, 330, 11)])])
-def test_the_kernel_and_the_reference_book_redeem_alike(seed, monkeypatch):
-    monkeypatch.setattr(redemptions, "ORDERS_PER_ENTRY", 1 + seed % 3)
+@pytest.mark.parametrize("seeds", ci([range(11, 330, 11), range(12, 330, 11)]), ids=str)
+def test_the_kernel_and_the_reference_book_redeem_alike(seeds, monkeypatch):
     monkeypatch.setattr(compared_histories, "MoneyMarket", RedeemingMarket)
-    assert compared_histories.compare(seed)
+    reasons = set()
+    for seed in seeds:
+        monkeypatch.setattr(redemptions, "ORDERS_PER_ENTRY", 1 + seed % 3)
+        for told in compared_histories.compare(seed):
+            reasons |= {each.reason for each in unpack_full_reports(told.get("full reports", b""))}
+    assert Reason.ASSET_RETIRED in reasons

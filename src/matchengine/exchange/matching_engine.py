@@ -394,21 +394,26 @@ class MatchingEngine(EngineQueries):
             return self._answered(layout.KIND_ORDERS, [])
         if kind in layout.MONEY_KINDS and self._level >= levels.BALANCES:
             body, bookings = batch[BATCH_HEADER_BYTES:], Bookings(self._books, self._level, self._time, index)
-            run_ahead = partial(self._run_ahead, index)
-            controls = MarketControls(self.futures.markets, run_ahead, partial(self._cancel_ahead, index), self._delist)
+            controls = self._controls(index)
             outcomes = yield from self._treasury.execute(kind, count, body, self._table, bookings, controls)
             if outcomes is not None:
                 if kind == layout.KIND_INSTRUMENT_ASSETS:
                     self.listings += 1
                 if kind == layout.KIND_FREEZE:
                     if self._house.note_freezes():
-                        yield from run_ahead(_NOTHING)
+                        yield from controls.run_ahead(_NOTHING)
                     yield from self._enforce_freezes([each.account for each in outcomes], index)
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
                 return outcome
         # Reject rather than raise: the batch is already in the log, and every replica has to continue past it.
         return self._refused(Reason.MALFORMED_BATCH, index)
+
+    def _controls(self, index: int) -> MarketControls:
+        contracts = self.futures.markets
+        asset = self.futures.any_contract().asset.number if contracts else 0
+        run_ahead = partial(self._run_ahead, index)
+        return MarketControls(contracts, asset, run_ahead, partial(self._cancel_ahead, index), self._delist)
 
     def _answered(self, kind: int, records: Sequence[bytes]) -> BatchOutcome:
         return outcome_of((pack_answer_header(kind, len(records), self._time) + b"".join(records),))

@@ -12,7 +12,7 @@ of the pot.  The payer's own units are destroyed without a payment.
 """
 
 from collections import Counter
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from itertools import batched
 from struct import Struct
 from typing import Final, NamedTuple
@@ -28,7 +28,6 @@ from matchengine.exchange.decimals import REDEMPTION_DECIMALS
 from matchengine.exchange.freezes import Freezes
 from matchengine.exchange.full_reports import MovementPart, pack_amount, unpack_amount
 from matchengine.exchange.funding import Funding
-from matchengine.exchange.futures.state import ContractMarket
 from matchengine.exchange.layout import COMMAND, KIND_RULES
 from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
 from matchengine.exchange.queries import Redemption
@@ -50,7 +49,9 @@ _RECORDS_PER_CHUNK: Final = 4096
 class MarketControls(NamedTuple):
     """What a redemption needs of the engine.  ``cancel_ahead(batch, reason, most)`` executes a mass cancel."""
 
-    contracts: Mapping[int, ContractMarket]
+    contracts: Collection[int]
+    #: The one asset of all contracts, or 0 if there are none.
+    contract_asset: int
     run_ahead: RunAhead
     cancel_ahead: Callable[[bytes, Reason, int], Generator[None]]
     delist: Callable[[int], None]
@@ -129,15 +130,13 @@ class Redemptions:
             return replace(outcome, is_repeat=True)
         # An auction that is due may still change the payer's balances.
         yield from controls.run_ahead(pack_batch(b""))
-        if refusal := self._refusal(terms, bookings.books, controls.contracts):
+        if refusal := self._refusal(terms, bookings.books, controls):
             return refusal
         yield from self._decide(terms, bookings, controls)
         yield from self._advance(terms.asset, accounts, bookings)
         return MoneyOutcome(Reason.NONE, asset=terms.asset)
 
-    def _refusal(
-        self, terms: RedemptionTerms, books: Books, contracts: Mapping[int, ContractMarket]
-    ) -> MoneyOutcome | None:
+    def _refusal(self, terms: RedemptionTerms, books: Books, controls: MarketControls) -> MoneyOutcome | None:
         asset = terms.asset
         currency = terms.currency
         if asset not in self._assets.totals or currency not in self._assets.totals:
@@ -146,7 +145,7 @@ class Redemptions:
             return MoneyOutcome(Reason.INVALID_ASSET)
         if currency in self._records:
             return MoneyOutcome(Reason.ASSET_RETIRED, asset=currency)
-        if (user := self._user_of(asset, books, contracts)) is not None:
+        if (user := self._user_of(asset, books, controls)) is not None:
             return MoneyOutcome(Reason.ASSET_IN_USE, user, asset=asset)
         if self._funding.has_withdrawals(asset):
             return MoneyOutcome(Reason.WITHDRAWALS_ARE_OPEN, asset=asset)
@@ -158,15 +157,13 @@ class Redemptions:
             return MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 0, terms.payer, currency, owed, available)
         return None
 
-    def _user_of(self, asset: int, books: Books, contracts: Mapping[int, ContractMarket]) -> int | None:
+    def _user_of(self, asset: int, books: Books, controls: MarketControls) -> int | None:
         """A listed instrument that is priced in the asset, or 0 if a redemption is paid in it, or else None."""
         for number in self._assets.markets(asset):
             if (named := books.assets(number)) and named.quote == asset:
                 return number
-        # All contracts have the same asset.
-        first = min(contracts, default=0)
-        if first and contracts[first].contract.asset.number == asset:
-            return first
+        if asset == controls.contract_asset:
+            return min(controls.contracts)
         return 0 if asset in self.pots() else None
 
     def _decide(self, terms: RedemptionTerms, bookings: Bookings, controls: MarketControls) -> Generator[None]:

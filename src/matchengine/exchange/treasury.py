@@ -112,11 +112,14 @@ class Treasury:
             return [MoneyOutcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
         if kind == KIND_BUST:
             setting = BustSetting(instruments, bookings, self.funding.reserved, controls.run_ahead)
-            return [(yield from self._bust(*requests, setting=setting))]
+            reports, cover = requests
+            return [(yield from self._bust(reports, cover, setting))]
         if kind == KIND_REDEMPTION:
-            return [(yield from self.redemptions.redeem(*requests, bookings=bookings, controls=controls))]
+            terms, accounts = requests
+            return [(yield from self.redemptions.redeem(terms, accounts, bookings, controls))]
         if kind == KIND_PAYOUT:
-            return [(yield from self.redemptions.pay_out(*requests, bookings=bookings, controls=controls))]
+            asset, accounts = requests
+            return [(yield from self.redemptions.pay_out(asset, accounts, bookings, controls))]
         if kind == KIND_FREEZE:
             account, is_frozen = requests
             return [self.freezes.execute(account, is_frozen=is_frozen)]

@@ -63,7 +63,6 @@ def _refusal_text(engine: MatchingEngine, outcome: MoneyOutcome) -> str:
     asset = engine.asset(outcome.asset)
     if asset is None:
         return ""
-    instrument = engine.instrument(outcome.number)
     match outcome.reason:
         case Reason.OTHER_TERMS:
             first = _status(engine, asset.number)
@@ -71,13 +70,19 @@ def _refusal_text(engine: MatchingEngine, outcome: MoneyOutcome) -> str:
             return f"{asset.symbol} is redeemed {terms}, and these terms cannot change"
         case Reason.WITHDRAWALS_ARE_OPEN:
             return f"withdrawals of {asset.symbol} are open; post or void them (`matchengine asset status` lists them)"
-        case Reason.ASSET_IN_USE if instrument is None:
-            return f"another redemption is being paid in {asset.symbol}; try again when it has finished"
-        case Reason.ASSET_IN_USE if instrument.number in engine.futures.markets:
-            return f"the contract {instrument.symbol} is settled in {asset.symbol}, and contracts never end"
         case Reason.ASSET_IN_USE:
-            return f"{instrument.symbol} is priced in {asset.symbol}; delist it first"
+            return _use_of(engine, asset.symbol, outcome.number)
     return ""
+
+
+def _use_of(engine: MatchingEngine, asset: str, number: int) -> str:
+    """What keeps an asset from being redeemed: the instrument with this number, or another redemption if it is 0."""
+    instrument = engine.instrument(number)
+    if instrument is None:
+        return f"another redemption is being paid in {asset}; try again when it has finished"
+    if number in engine.futures.markets:
+        return f"the contract {instrument.symbol} is settled in {asset}, and contracts never end"
+    return f"{instrument.symbol} is priced in {asset}; delist it first"
 
 
 def find_redemption(engine: MatchingEngine, symbol: str) -> pb.RedemptionStatus:
