@@ -71,7 +71,7 @@ def test_a_time_in_force_is_named_if_the_phase_takes_others(phase, kind, time_in
 
 def test_every_reason_for_a_rejection_has_words_even_without_facts():
     of_cancellations = {*range(Reason.IOC_REMAINDER, Reason.AUCTION + 1), Reason.BEYOND_BAND, Reason.NONE}
-    of_cancellations |= {Reason.LIQUIDATED, Reason.POSITION_CLOSED}
+    of_cancellations |= {Reason.CLOSING_TIME, Reason.LIQUIDATED, Reason.POSITION_CLOSED}
     # The commands cannot make these, or a node refuses the request with words of its own before.
     of_programs = {"UNKNOWN_COMMAND", "MALFORMED_BATCH", "INVALID_INSTRUMENT", "INVALID_RULE", "INVALID_LIMIT"}
     command = pb.Command(new_order=pb.NewOrder(symbol="ACME", price="{x}", quantity="1"))

@@ -1,13 +1,15 @@
-"""A market is listed with its rules and ends by itself, for the blocking client and the command line."""
+"""A market is listed with its rules and ends by itself, for the blocking client, the command line and bots."""
 
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from command_line import run_here
-from matchengine import BUY, RefusedError
+from matchengine import BUY, SELL, RefusedError
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_checks import broken_rule
+from missing import require_packages
 
 START = datetime(2030, 3, 1, 17, tzinfo=UTC)
 CLOSE = START + timedelta(hours=1)
@@ -44,6 +46,9 @@ def test_a_market_from_its_listing_to_its_end_and_its_resumption(venue, assets):
         assert [(each.free, each.locked) for each in reader.balances().balances] == [("100.00", "0.00")]
         assert list_market().repeated
         assert bid("0.60") == "PAST_CLOSING_TIME"
+        order = pb.NewOrder(symbol="RAIN", side=BUY, price="0.60", quantity="1", cl_ord_id=1)
+        order.ord_type, order.time_in_force = pb.ORD_TYPE_LIMIT, pb.TIME_IN_FORCE_GTC
+        assert broken_rule(order, reader.instrument_status("RAIN")) == "PAST_CLOSING_TIME"
         with pytest.raises(RefusedError, match=r"PAST_CLOSING_TIME: .* give a later closes_at"):
             client.set_rules("RAIN", phase=pb.PHASE_CONTINUOUS)
         client.set_rules("RAIN", closes_at=CLOSE_NS + 1)
@@ -88,3 +93,44 @@ def test_people_type_dates(venue):
     assert "RAIN has reached its closing time 2030-03-01T18:00:00Z" in late.out + late.err
     assert run("instrument", "set", "RAIN", "--closes-at", "never", "--phase", "continuous").code == 0
     assert "PRICE_OUT_OF_LIMITS" in run("submit", "RAIN", "buy", 1, "1.00").out
+    actions = run("actions", "--from", "2030-03-01", "--json").out
+    assert "with the rules high price 0.99, closes at 2030-03-02T00:00:00Z" in actions
+    assert "set rules of RAIN: closes at never" in actions
+
+
+@pytest.mark.ci
+def test_an_auction_that_an_outage_has_delayed_past_the_closing_time_never_trades(tmp_path):
+    market = """
+    [instruments.RAIN]
+    tick = "0.01"
+    lot = "1"
+    base = "YES"
+    quote = "USD"
+    phase = "opening-auction"
+    continuous_at = "17:30"
+    closes_at = 2030-03-01T18:00:00Z
+    """
+    file = FILE + "accounts.bob = { number = 2, funds.YES = 10 }" + market
+    with Venue(file, directory=tmp_path, clock_start=START, clock_speed=0) as venue:
+        for account, side in ("alice", BUY), ("bob", SELL):
+            assert not venue.client(account).new_order("RAIN", side, 10, "0.60", cl_ord_id=1)[0].reason
+    with Venue(file, directory=tmp_path, clock_start=CLOSE + timedelta(minutes=1), clock_speed=0) as venue:
+        assert venue.client("alice").market_order("RAIN", BUY, 1, cl_ord_id=2)[0].reason == "PAST_CLOSING_TIME"
+        assert venue.fills("alice") == venue.open_orders("alice") == venue.open_orders("bob") == []
+        assert (venue.balances("alice")["USD"].free, venue.balances("bob")["YES"].free) == (100, 10)
+
+
+@pytest.mark.ci
+def test_a_bot_sees_its_order_expire_and_the_market_closed():
+    require_packages("ccxt")
+    import ccxt
+
+    changes = "instruments.BTCUSDT.closes_at = 2030-03-01T18:00:00Z"
+    with Venue('extends = "binance"', changes, clock_start=START, clock_speed=0) as venue:
+        bot = venue.ccxt("alice")
+        order = bot.create_limit_buy_order("BTC/USDT", 0.1, 50_000)
+        venue.advance(hours=1)
+        ended = bot.fetch_order(order["id"], "BTC/USDT")["info"]
+        assert (ended["status"], ended["expiryReason"]) == ("EXPIRED", "EXCHANGE_CANCELED")
+        with pytest.raises(ccxt.BaseError, match="Market is closed"):
+            bot.create_limit_buy_order("BTC/USDT", 0.1, 50_000)

@@ -10,6 +10,7 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, make_n
 
 import memory_backend
 from matchengine import SELL, Entry, RefusedError
+from matchengine.exchange.levels import LISTING_WITH_RULES
 from matchengine.gateways.web.server.keys import read_keys, remove_key
 from matchengine.service import exchange_services
 from matchengine.up.venue_file import plan as planning
@@ -18,6 +19,7 @@ from matchengine.up.venue_file.plan import apply, keys_of, plan
 from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.exchange_machine import RecordedExchange
 
 ASSETS = "[assets]\nUSD = { decimals = 2 }\nACME = { decimals = 0 }\n"
 ACME = ASSETS + '[instruments.ACME]\nbase = "ACME"\nquote = "USD"\n'
@@ -127,6 +129,16 @@ async def test_the_rules_come_with_the_listing(exchange):
         await apply(planned)
         rules = (await at.reader.instrument_status("ACME")).rules
         assert (rules.high_price, rules.closes_at) == ("0.99", 7_258_118_400 * 10**9)
+
+
+async def test_below_their_level_the_rules_follow_the_listing_and_a_closing_time_is_refused(exchange, monkeypatch):
+    monkeypatch.setattr(RecordedExchange, "newest_level", LISTING_WITH_RULES - 1)
+    async with exchange() as at:
+        await at.apply(ACME + 'high_price = "0.99"')
+        with pytest.raises(RefusedError, match="closes_at: this needs feature level"):
+            await at.apply(ACME + "closes_at = 2200-01-01")
+        with pytest.raises(RefusedError, match="a listing with rules: this needs feature level"):
+            await at.client.add_instrument("RAIN", "0.01", 1, high_price="0.99")
 
 
 async def test_a_market_that_has_ended_keeps_no_file_from_being_applied(exchange):
