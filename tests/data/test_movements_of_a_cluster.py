@@ -54,7 +54,7 @@ def test_pages_and_feeds_have_the_same_rows(reader):
 
 
 def test_statements_add_up_in_every_period(reader):
-    whole = (1, "USD", NONE, "1000.00", "-30.00", "-50.00", "-300.00", "-0.20", "100.00", NONE, "719.80", NONE)
+    whole = (1, "USD", NONE, "1000.00", "-30.00", "-50.00", "-300.00", "-0.20", "100.00", NONE, "719.80", NONE, NONE)
     assert astuple(reader.statement()[0]) == whole
     rows = rows_of(reader)
     times = sorted({rows[0].exchange_time, *(row.exchange_time + 1 for row in (*rows[::3], rows[-1]))})
@@ -95,7 +95,7 @@ def test_the_commands_print_tables_csv_and_json(venue):
         assert (done.code, done.err.strip()) == (0, "")  # with the lowest versions, audit leaves an empty line
         return done.out.splitlines()
 
-    assert lines("statement --asset USD")[1].split()[-3:] == [NONE, "719.80", NONE]
+    assert lines("statement --asset USD")[1].split()[-4:] == [NONE, "719.80", NONE, NONE]
     assert json.loads(lines("statement --account 9 --json")[0])["fees"] == "0.10"
     assert [row["deposits"] for row in csv.DictReader(lines("statement --account 2 --asset COIN --csv"))] == [RICH]
     assert lines("movements --asset USD")[1].split()[-6:] == ["USD", "deposit", "1000.00", "1000.00", "bank", "1"]

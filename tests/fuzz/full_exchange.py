@@ -20,6 +20,7 @@ from matchengine.exchange.gateway_sessions import (
 )
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.money_codec import RedemptionTerms, pack_payout, pack_redemption
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import command_envelope
 from matchengine.venue.typed_records import full_rows
@@ -40,6 +41,8 @@ BATCHES = (
     + pack_text(1, "second"),
     pack_traders([("tom", 1)], _SETTINGS[2]),
     *(random_batch(Random(seed), 6) for seed in range(24)),
+    pack_redemption(RedemptionTerms(1, 10**18, 2, 7), [1, 2]),
+    pack_payout(1, [1, 2]),
 )
 
 

@@ -201,6 +201,8 @@ async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exch
         await turn.wait()
 
     monkeypatch.setattr(order_endings, "asyncio", SimpleNamespace(Event=asyncio.Event, sleep=sleep))
+    # That loop sleeps in the same way.
+    monkeypatch.setattr("matchengine.venue.server.order_entry.finish_redemptions", lambda _: asyncio.Event().wait())
     async with trading() as (client, _):
         end = time.time_ns() + 10**12
         await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1, expire_time=end)
