@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from command_line import run_here
 from matchengine.testing import Venue
 
@@ -13,6 +15,7 @@ accounts.payer = { number = 2, funds.USD = 10 }
 """
 
 
+@pytest.mark.ci
 def test_an_asset_is_redeemed_once_and_the_journal_shows_it():
     with Venue(FILE) as venue:
 
