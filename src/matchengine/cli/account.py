@@ -217,6 +217,8 @@ def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: 
             symbol = f"{each.symbol}{' (delisted)' if each.delisted else ''}"
             table.add_row(symbol, each.quantity, *trades, _text(each.limits))
         console().print(table)
+    for profit in found.redeemed_profits:
+        print(f"redeemed markets: cash {profit.cash} {profit.quote}, positions worth {profit.worth} {profit.currency}")
     return Exit.OK
 
 

@@ -77,7 +77,7 @@ def add(
 
 @assets.command(name="list")
 def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """List all assets.
+    """List the assets that are not redeemed.
 
     Example: `matchengine asset list`
     """

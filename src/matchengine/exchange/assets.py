@@ -37,16 +37,28 @@ class AssetTable:
     def __init__(self) -> None:
         self._all: list[Asset] = []
         self._by_symbol: dict[str, Asset] = {}
+        self._listed: dict[int, Asset] = {}
         #: Deposits less posted withdrawals and redeemed units, by asset number.  Every asset has an entry.
         self.totals: dict[int, int] = {}
         #: The redemption of each retired asset, by asset number, the oldest first.
         self.redemptions: dict[int, Redemption] = {}
         #: The listed instruments in which an asset is the base or the quote, if there are any.
         self._markets: dict[int, set[int]] = {}
+        #: The delisted instruments in which a listed asset is the base, if there are any.
+        self._past_markets: dict[int, set[int]] = {}
 
     def all(self) -> Sequence[Asset]:
         """Every asset, without a copy; number n is at position n - 1."""
         return self._all
+
+    def listed(self) -> tuple[Asset, ...]:
+        """The assets without a finished redemption, in the order of their numbers."""
+        return tuple(self._listed.values())
+
+    def delist(self, number: int) -> None:
+        """Take an asset out of :meth:`listed`, and forget its past markets."""
+        del self._listed[number]
+        self._past_markets.pop(number, None)
 
     def get(self, number: int) -> Asset | None:
         """The asset with this number, or None."""
@@ -66,6 +78,7 @@ class AssetTable:
             return MoneyOutcome(Reason.TOO_MANY_ASSETS)
         asset = self._by_symbol[symbol] = Asset(len(self._all) + 1, symbol, decimals)
         self._all.append(asset)
+        self._listed[asset.number] = asset
         self.totals[asset.number] = 0
         return MoneyOutcome(Reason.NONE, asset.number)
 
@@ -86,6 +99,16 @@ class AssetTable:
             self._markets[asset].remove(instrument)
             if not self._markets[asset]:
                 del self._markets[asset]
+        self.add_past_market(instrument, named)
+
+    def past_markets(self, asset: int) -> list[int]:
+        """The delisted instruments in which a listed asset is the base, in rising order."""
+        return sorted(self._past_markets.get(asset, ()))
+
+    def add_past_market(self, instrument: int, named: InstrumentAssets) -> None:
+        """Note that a delisted instrument has these assets."""
+        if named.base in self._listed:
+            self._past_markets.setdefault(named.base, set()).add(instrument)
 
     def has_retired(self, named: InstrumentAssets | AssetNaming) -> bool:
         """Whether the base or the quote asset is retired."""

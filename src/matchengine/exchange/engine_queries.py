@@ -1,6 +1,6 @@
 """The engine's read-only queries about instruments, orders, accounts and money."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from heapq import nsmallest
 from typing import Final
 
@@ -26,6 +26,7 @@ from matchengine.exchange.queries import (
     OpenOrder,
     Position,
     Quote,
+    RedeemedProfit,
     Redemption,
 )
 from matchengine.exchange.recent_trades import median_price
@@ -301,6 +302,10 @@ class EngineQueries:
         """All assets, without a copy; number n is at position n - 1."""
         return self._treasury.assets.all()
 
+    def listed_assets(self) -> tuple[Asset, ...]:
+        """The assets without a finished redemption, in the order of their numbers."""
+        return self._treasury.assets.listed()
+
     def asset(self, number: int) -> Asset | None:
         """The asset with this number, or None."""
         return self._treasury.assets.get(number)
@@ -309,9 +314,9 @@ class EngineQueries:
         """The asset with this symbol, or None."""
         return self._treasury.assets.find(symbol)
 
-    def asset_totals(self) -> dict[int, int]:
-        """The total of each asset over all accounts: deposits less posted withdrawals and redeemed units."""
-        return dict(self._treasury.assets.totals)
+    def asset_totals(self) -> Mapping[int, int]:
+        """The total of each asset, without a copy: deposits less posted withdrawals and redeemed units."""
+        return self._treasury.assets.totals
 
     def instrument_assets(self, instrument: int) -> InstrumentAssets | None:
         """An instrument's settlement assets and fee settings, or None; KeyError for an unknown instrument."""
@@ -361,6 +366,10 @@ class EngineQueries:
     def redemption(self, asset: int) -> Redemption | None:
         """The redemption of an asset, which may be unfinished; None unless the asset is retired."""
         return self._treasury.assets.redemptions.get(asset)
+
+    def redeemed_profits(self, account: int) -> list[RedeemedProfit]:
+        """The sums into which redemptions have folded the account's positions."""
+        return self._treasury.redemptions.profits.of(account)
 
     def unfinished_redemptions(self) -> list[Redemption]:
         """The redemptions that need more payouts, the oldest first."""

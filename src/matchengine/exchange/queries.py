@@ -127,6 +127,19 @@ class Redemption(msgspec.Struct, frozen=True, gc=False):
     pot: int = 0
 
 
+class RedeemedProfit(msgspec.Struct, frozen=True, gc=False):
+    """An account's positions in the redeemed markets that were priced in ``quote`` and paid in ``currency``.
+
+    ``cash`` is its sales less purchases and fees, in the quote asset.  ``worth`` is what it has bought less sold, at
+    the prices of the redemptions, in the currency.  Both are in smallest units.
+    """
+
+    quote: int
+    currency: int
+    cash: int
+    worth: int
+
+
 class Balance(msgspec.Struct, frozen=True, gc=False):
     """An account's balance of an asset, in its smallest unit; ``locked`` is held for open orders and withdrawals."""
 

@@ -2,8 +2,9 @@
 
 One entry for all holders would stall every other market.  So the first entry decides: it retires the asset, halts its
 markets, and moves what the holders are owed from the payer into a pot.  That entry and each later payout then do a
-bounded part of the work: first they cancel orders and delist, and then they pay the accounts that they name.  The books
-list holders in an order that differs between nodes, which is why the leader has to name them.
+bounded part of the work: first they cancel orders and delist, then they fold positions into :mod:`.redeemed_profits`,
+and then they pay the accounts that they name.  The books list holders in an order that differs between nodes, which is
+why the leader has to name them.
 
 Rules of this file.  Only the decision can be refused, and a refusal changes nothing.  From the decision on, only a
 payout changes what an account owns of the asset, so the pot covers all payments.  An account is paid in the entry that
@@ -13,7 +14,8 @@ of the pot.  The payer's own units are destroyed without a payment.
 
 from collections import Counter
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
-from itertools import batched
+from functools import partial
+from itertools import batched, chain
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -31,12 +33,15 @@ from matchengine.exchange.funding import Funding
 from matchengine.exchange.layout import COMMAND, KIND_RULES
 from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
 from matchengine.exchange.queries import Redemption
+from matchengine.exchange.redeemed_profits import RedeemedProfits
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, CommandType, MovementKind, Phase, Reason, Rule
 
 #: The accounts that the leader names in one entry.  Paying them takes a few milliseconds.
 HOLDERS_PER_ENTRY: Final = 500
 #: The orders that one entry cancels, besides their OCO legs.  All replicas must agree on this number.
 ORDERS_PER_ENTRY: Final = 4096
+#: The positions that one entry folds.  All replicas must agree on this number too.
+POSITIONS_PER_ENTRY: Final = 1000
 
 _HOLDERS_PER_STEP: Final = 128
 _COUNT: Final = Struct("<I")
@@ -67,6 +72,7 @@ class Redemptions:
         self._records = assets.redemptions
         #: The assets whose redemption is not finished, the oldest first.
         self._unfinished: dict[int, None] = {}
+        self.profits = RedeemedProfits()
 
     def unfinished(self) -> list[Redemption]:
         """The redemptions that need more payouts, the oldest first."""
@@ -84,9 +90,13 @@ class Redemptions:
         asset = next(iter(self._unfinished), None)
         if asset is None:
             return iter(())
-        holders = [] if self._assets.markets(asset) else books.holders(asset)
+        holders = books.holders(asset) if self._have_markets_ended(asset, books) else []
         pages = batched(holders, HOLDERS_PER_ENTRY, strict=False) if holders else [()]
         return (pack_payout(asset, accounts) for accounts in pages)
+
+    def _have_markets_ended(self, asset: int, books: Books) -> bool:
+        """Whether all markets of an asset are delisted, and have no positions."""
+        return not self._assets.markets(asset) and not any(map(books.has_positions, self._assets.past_markets(asset)))
 
     def would_resume(self, batch: bytes) -> bool:
         """Whether a batch of rules sets the phase of a market that a redemption has halted."""
@@ -185,7 +195,7 @@ class Redemptions:
     def pay_out(
         self, asset: int, accounts: Sequence[int], bookings: Bookings, controls: MarketControls
     ) -> Generator[None, None, MoneyOutcome]:
-        """Do the next part of a redemption.  The ``accounts`` are ignored while any of its markets is still listed."""
+        """Do the next part of a redemption.  The ``accounts`` are ignored until its markets have ended."""
         if asset in self._unfinished:
             yield from self._end_markets(asset, bookings.books, controls)
             yield from self._advance(asset, accounts, bookings)
@@ -193,7 +203,7 @@ class Redemptions:
 
     def _advance(self, asset: int, accounts: Sequence[int], bookings: Bookings) -> Generator[None]:
         """If the markets have ended: pay the accounts, and finish if no units are left."""
-        if self._assets.markets(asset):
+        if not self._have_markets_ended(asset, bookings.books):
             return
         for page in batched(accounts, _HOLDERS_PER_STEP, strict=False):
             self._pay(self._records[asset], page, bookings)
@@ -202,7 +212,7 @@ class Redemptions:
             self._finish(self._records[asset], bookings)
 
     def _end_markets(self, asset: int, books: Books, controls: MarketControls) -> Generator[None]:
-        """Cancel the next orders in the asset's markets, and delist those that have none left."""
+        """Cancel the next orders in the asset's markets, delist those that have none left, and fold positions."""
         left = ORDERS_PER_ENTRY
         for number in self._assets.markets(asset):
             if left > 0 and books.has_orders(number):
@@ -214,6 +224,18 @@ class Redemptions:
                 left -= before - books.totals()[0]
             if not books.has_orders(number):
                 controls.delist(number)
+        if not self._assets.markets(asset):
+            self._fold_positions(self._records[asset], books)
+            yield
+
+    def _fold_positions(self, redemption: Redemption, books: Books) -> None:
+        left = POSITIONS_PER_ENTRY
+        for number in self._assets.past_markets(redemption.asset):
+            named = books.assets(number)
+            assert named is not None
+            positions = books.take_positions(number, left)
+            self.profits.add(positions, named, redemption.currency, partial(self._worth, redemption))
+            left -= len(positions)
 
     def _pay(self, redemption: Redemption, accounts: Sequence[int], bookings: Bookings) -> None:
         asset = redemption.asset
@@ -241,12 +263,14 @@ class Redemptions:
         self._book(bookings, redemption.asset, redemption.payer, redemption.currency, redemption.pot)
         self._records[redemption.asset] = replace(redemption, pot=0, is_finished=True)
         del self._unfinished[redemption.asset]
+        self._assets.delist(redemption.asset)
+        bookings.books.release_balances(redemption.asset)
 
     # --- snapshots ---------------------------------------------------------------------------
 
     def freeze(self) -> Iterator[bytes]:
         """Copy the records, and return them in snapshot format, in chunks that any thread may read."""
-        return _chunks(list(self._records.values()))
+        return chain(_chunks(list(self._records.values())), self.profits.freeze())
 
     def load(self, take: Callable[[int], bytes]) -> None:
         """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
@@ -260,8 +284,11 @@ class Redemptions:
             if not (are_assets and are_amounts) or each.asset in self._records:
                 raise ValueError(f"snapshot: {each} appears twice, or is not valid")
             self._records[each.asset] = each
-            if not each.is_finished:
+            if each.is_finished:
+                self._assets.delist(each.asset)
+            else:
                 self._unfinished[each.asset] = None
+        self.profits.load(self._assets, take)
 
     def verify(self, books: Books) -> None:
         """Raise ValueError unless each redemption has left nothing behind, or can still be finished."""

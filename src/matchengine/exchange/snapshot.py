@@ -26,7 +26,9 @@
                  | u32 open withdrawals | request* | u32 remembered | (request | outcome)*, all the oldest first, with
                  the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
                  | u32 frozen accounts | u32 account*, rising; the frozen accounts from format 9 on
-                 | u32 redemptions | redemption*, the oldest first; from format 16 on
+                 | u32 redemptions | redemption*, the oldest first | u32 pairs | profits*; from format 16 on
+    profits    = u32 quote asset | u32 currency | u32 accounts | (u32 account | u8 n | u8 m | cash | worth)*, where
+                 the cash and the worth are signed numbers of n and m bytes
     redemption = u32 asset | u32 currency | u32 payer | u32 holders | u8 is finished | i128 price | i128 units
                  | i128 units left | i128 paid | i128 pot
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*, the ranges of the tick tables

@@ -59,5 +59,6 @@ def _load_listings(books: Books, reader: ExchangeSnapshotReader, treasury: Treas
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
         if is_delisted:
             reader.table.delist(instrument.number)
-        elif named := books.assets(instrument.number):
-            treasury.assets.add_market(instrument.number, named)
+        if named := books.assets(instrument.number):
+            add = treasury.assets.add_past_market if is_delisted else treasury.assets.add_market
+            add(instrument.number, named)

@@ -28,6 +28,7 @@ from matchengine.up.secret_files import protect_secrets
 from matchengine.up.venue_file.contest import contest_warnings
 from matchengine.up.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.up.venue_file.plan import apply, keys_of, plan
+from matchengine.up.venue_file.retired import without
 from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -173,6 +174,8 @@ class DeclaredVenue:
                 "to start the venue, undo that in the file; once it runs, `matchengine apply` can make the change"
             )
         await apply(planned)
+        self.file = without(self.file, planned.retired)
+        self._flows = {each.symbol: self._flows[each.symbol] for each in self.file.instruments if each.flow}
         await self._open_indexes(addresses)
 
     async def _open_indexes(self, addresses: Sequence[str]) -> None:

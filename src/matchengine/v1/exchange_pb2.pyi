@@ -1235,20 +1235,34 @@ class Position(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., quantity: _Optional[str] = ..., bought: _Optional[str] = ..., bought_amount: _Optional[str] = ..., sold: _Optional[str] = ..., sold_amount: _Optional[str] = ..., fees: _Optional[str] = ..., limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., delisted: _Optional[bool] = ..., cash: _Optional[str] = ..., bought_avg_px: _Optional[str] = ..., sold_avg_px: _Optional[str] = ..., instrument: _Optional[int] = ..., base_fees: _Optional[str] = ...) -> None: ...
 
 class AccountResponse(_message.Message):
-    __slots__ = ("limits", "positions", "index", "frozen", "overview", "fees")
+    __slots__ = ("limits", "positions", "index", "frozen", "overview", "fees", "redeemed_profits")
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     FROZEN_FIELD_NUMBER: _ClassVar[int]
     OVERVIEW_FIELD_NUMBER: _ClassVar[int]
     FEES_FIELD_NUMBER: _ClassVar[int]
+    REDEEMED_PROFITS_FIELD_NUMBER: _ClassVar[int]
     limits: AccountLimits
     positions: _containers.RepeatedCompositeFieldContainer[Position]
     index: int
     frozen: bool
     overview: AccountOverview
     fees: _containers.RepeatedCompositeFieldContainer[AccountFees]
-    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ..., frozen: _Optional[bool] = ..., overview: _Optional[_Union[AccountOverview, _Mapping]] = ..., fees: _Optional[_Iterable[_Union[AccountFees, _Mapping]]] = ...) -> None: ...
+    redeemed_profits: _containers.RepeatedCompositeFieldContainer[RedeemedProfit]
+    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ..., frozen: _Optional[bool] = ..., overview: _Optional[_Union[AccountOverview, _Mapping]] = ..., fees: _Optional[_Iterable[_Union[AccountFees, _Mapping]]] = ..., redeemed_profits: _Optional[_Iterable[_Union[RedeemedProfit, _Mapping]]] = ...) -> None: ...
+
+class RedeemedProfit(_message.Message):
+    __slots__ = ("quote", "cash", "currency", "worth")
+    QUOTE_FIELD_NUMBER: _ClassVar[int]
+    CASH_FIELD_NUMBER: _ClassVar[int]
+    CURRENCY_FIELD_NUMBER: _ClassVar[int]
+    WORTH_FIELD_NUMBER: _ClassVar[int]
+    quote: str
+    cash: str
+    currency: str
+    worth: str
+    def __init__(self, quote: _Optional[str] = ..., cash: _Optional[str] = ..., currency: _Optional[str] = ..., worth: _Optional[str] = ...) -> None: ...
 
 class AccountOverview(_message.Message):
     __slots__ = ("balances", "assets", "instruments", "max_maker_fee", "max_taker_fee", "last_report_time")
@@ -2108,12 +2122,14 @@ class AssetsRequest(_message.Message):
     def __init__(self, index_only: _Optional[bool] = ...) -> None: ...
 
 class AssetsResponse(_message.Message):
-    __slots__ = ("assets", "index")
+    __slots__ = ("assets", "index", "redeemed")
     ASSETS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    REDEEMED_FIELD_NUMBER: _ClassVar[int]
     assets: _containers.RepeatedCompositeFieldContainer[Asset]
     index: int
-    def __init__(self, assets: _Optional[_Iterable[_Union[Asset, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+    redeemed: int
+    def __init__(self, assets: _Optional[_Iterable[_Union[Asset, _Mapping]]] = ..., index: _Optional[int] = ..., redeemed: _Optional[int] = ...) -> None: ...
 
 class Balance(_message.Message):
     __slots__ = ("account", "asset", "free", "locked")

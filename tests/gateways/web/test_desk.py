@@ -302,6 +302,11 @@ rank,account,name,profit,asset
     assert desk.signed("GET", "/positions", desk.key(1)) == [
         {"symbol": "ACME", **position, "lastPrice": "105.00", "profit": "47.58", "asset": "USD"}
     ]
+    desk.client.redeem("ACME", "0", "USD", 5)
+    redeemed = dict.fromkeys(["symbol", *position, "lastPrice"]) | {"profit": "-582.42", "asset": "USD"}
+    assert desk.signed("GET", "/positions", desk.key(1)) == [redeemed]
+    assert desk.command("ranking", "1", "--csv").out.endswith("1,1,alice,-582.42,USD\n")
+    assert "cash -582.42 USD, positions worth 0.00 USD" in desk.command("account", "show", "1").out
 
 
 @pytest.mark.ci

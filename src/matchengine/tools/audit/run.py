@@ -240,7 +240,7 @@ class Audit:
         with _at_entry(self.index):
             self._money.compare(engine.all_balances())
             self._futures.compare(engine.futures)
-        for asset in engine.assets:
+        for asset in engine.listed_assets():
             in_futures = self._futures.totals[asset.number]
             total = self._money.totals[asset.number] + in_futures + self._money.redemptions.in_pots(asset.number)
             self.findings.totals[asset.symbol] = format_units(total, asset.decimals)

@@ -8,7 +8,7 @@ with the last one before ``until``.
 """
 
 from collections import Counter
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from datetime import UTC, datetime
 from typing import Final
@@ -70,11 +70,12 @@ class Period(msgspec.Struct, frozen=True):
 
 
 async def statement(
-    account: int, assets: Sequence[pb.Asset], present: pb.BalancesResponse, query: _Query, period: Period, asset: str
+    account: int, assets: pb.AssetsResponse, present: pb.BalancesResponse, query: _Query, period: Period, asset: str
 ) -> list[StatementLine]:
-    """A line for each of ``assets`` that has a balance or a movement in the period; only for ``asset``, if it is given.
+    """A line for each asset that has a balance or a movement in the period; only for ``asset``, if it is given.
 
-    ``present`` has been read before the time ``period.now``.  RefusedError if wrong times leave a balance in doubt.
+    ``present`` has been read before ``assets``, and before the time ``period.now``.  RefusedError if wrong times leave
+    a balance in doubt.
     """
     sums, until = _Sums(), period.until
     start = end = await _last_sequence(query, period.since)
@@ -86,15 +87,26 @@ async def statement(
         if following := await _add_misdated(query, sums, start, end, until):
             await _require_right_time(query, following, present.sequence, period.now)
     balances, lines = {each.asset: _units(each.free) + _units(each.locked) for each in present.balances}, []
-    for each in (each for each in assets if asset in ("", each.symbol)):
-        if (opening := sums.opening(each.symbol)) is None:
-            later = None if until is None else await _first_row(query, end, asset=each.symbol, since=until)
-            if not (opening := _before(later) if later else balances.get(each.symbol, 0)):
+    decimals = {each.symbol: each.decimals for each in assets.assets}
+    # The first movement of each asset after the period.
+    later: dict[str, Movement] = {}
+    if assets.redeemed:
+        # They are not listed, and may be far too many for a query each.  Those that the account has held were moved.
+        if until is not None:
+            async for row in _rows(query, end, MAX_PAGE_ROWS, asset=asset, since=until):
+                later.setdefault(row.asset, row)
+        decimals |= {row.asset: _decimals(row.amount) for row in (*sums.first_rows(), *later.values())}
+    for symbol in (each for each in decimals if asset in ("", each)):
+        if (opening := sums.opening(symbol)) is None:
+            next_row = later.get(symbol)
+            if until is not None and not assets.redeemed:
+                next_row = await _first_row(query, end, asset=symbol, since=until)
+            if not (opening := _before(next_row) if next_row else balances.get(symbol, 0)):
                 continue
-        amounts = {"opening": opening, **sums.by_kind(each.symbol)}
+        amounts = {"opening": opening, **sums.by_kind(symbol)}
         amounts["closing"] = sum(amounts.values())
-        texts = {field: format_units(amount, each.decimals) for field, amount in amounts.items()}
-        lines.append(StatementLine(account, each.symbol, **texts))
+        texts = {field: format_units(amount, decimals[symbol]) for field, amount in amounts.items()}
+        lines.append(StatementLine(account, symbol, **texts))
     return lines
 
 
@@ -113,6 +125,10 @@ class _Sums:
         if row.sequence >= self._last.get(asset, row).sequence:
             self._last[asset] = row
         self._sums[asset, row.kind] += _units(row.amount)
+
+    def first_rows(self) -> list[Movement]:
+        """The first movement of each asset."""
+        return list(self._first.values())
 
     def by_kind(self, asset: str) -> dict[str, int]:
         return {field: self._sums[asset, kind] for field, kind in _KINDS.items()}
@@ -179,6 +195,10 @@ async def _rows(query: _Query, start: int, limit: int, **terms: object) -> Async
 
 def _before(row: Movement) -> int:
     return _units(row.balance) - _units(row.amount)
+
+
+def _decimals(amount: str) -> int:
+    return len(amount.partition(".")[2])
 
 
 def _units(amount: str) -> int:

@@ -78,9 +78,10 @@ class AccountOverviews:
 
 
 def _shown_assets(engine: MatchingEngine, listed: Iterable[int]) -> Sequence[Asset]:
-    """All assets, or if there are too many, the assets of the ``listed`` instruments."""
-    if len(engine.assets) <= _MAX_SHOWN_ASSETS:
-        return engine.assets
+    """All listed assets, or if there are too many, the assets of the ``listed`` instruments."""
+    assets = engine.listed_assets()
+    if len(assets) <= _MAX_SHOWN_ASSETS:
+        return assets
     numbers = {number for instrument in listed for number in assets_of(engine, instrument)}
     return [engine.assets[number - 1] for number in sorted(numbers)]
 

@@ -70,7 +70,8 @@ def funding_status(engine: MatchingEngine, request: pb.FundingStatusRequest) -> 
     )
     if not request.omit_totals:
         totals = engine.asset_totals()
-        status.totals.update({each.symbol: format_units(totals.get(each.number, 0), each.decimals) for each in assets})
+        for asset in engine.listed_assets():
+            status.totals[asset.symbol] = format_units(totals[asset.number], asset.decimals)
     withdrawals = [each for each in engine.open_withdrawals() if source in ("", each.source)]
     status.open_withdrawals = len(withdrawals)
     for each in withdrawals[:_MAX_WITHDRAWALS]:

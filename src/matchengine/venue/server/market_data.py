@@ -265,10 +265,13 @@ class MarketDataService(MarketDataServicer):
 
     @unary
     async def Assets(self, request: pb.AssetsRequest) -> pb.AssetsResponse:
-        """All assets, in order of their numbers."""
-        index = await self._node.read_index()
-        response = pb.AssetsResponse(index=index)
-        assets = () if request.index_only else tuple(engine_of(self._node).assets)
+        """The assets without a finished redemption, in order of their numbers."""
+        response = pb.AssetsResponse(index=await self._node.read_index())
+        if request.index_only:
+            return response
+        engine = engine_of(self._node)
+        assets = engine.listed_assets()
+        response.redeemed = len(engine.assets) - len(assets)
         for count, asset in enumerate(assets, 1):
             response.assets.append(balances.wire_asset(asset))
             if count % _DEFINITIONS_PER_TURN == 0:

@@ -65,14 +65,14 @@ def add_exchange_metrics(node: RaftNode) -> None:
     node.add_metric("rejects_total", text, lambda: {why.name: n for why, n in engine.reasons().items()}, "reason")
     text = (
         "Total balance of all accounts (deposits minus posted withdrawals), as a float; equal on all nodes. "
-        "Only the first 4,096 assets have a series."
+        "Only the first 4,096 assets that are not redeemed have a series."
     )
     node.add_metric("asset_supply", text, lambda: _supplies(engine), "asset")
 
 
 def _supplies(engine: MatchingEngine) -> dict[str, float]:
     totals = engine.asset_totals()
-    assets = engine.assets[:_MAX_SUPPLY_SERIES]
+    assets = engine.listed_assets()[:_MAX_SUPPLY_SERIES]
     return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in assets}
 
 

@@ -70,9 +70,13 @@ class DelistedMarkets:
                 if each.final_price:
                     self.by_pair[frozenset((market.base, market.quote))] = market
 
-    def is_current(self, listed: Sequence[pb.Instrument], traded: Collection[int]) -> bool:
-        """Whether the same instruments are still ``listed``, and it knows all the numbers in ``traded``."""
-        return self._listed == {each.instrument for each in listed} and max(traded, default=0) <= self._count
+    def is_current(self, listed: Sequence[pb.Instrument], traded: Collection[int], quotes: set[str]) -> bool:
+        """Whether the same instruments are still ``listed``, and it knows all that accounts have traded.
+
+        That is the numbers in ``traded``, and a delisted market for each of the ``quotes`` of redeemed markets.
+        """
+        is_known = max(traded, default=0) <= self._count and quotes <= self.first_by_quote.keys()
+        return is_known and self._listed == {each.instrument for each in listed}
 
 
 def number_of(market: ListedMarket) -> int:

@@ -10,7 +10,7 @@ from aiohttp.web import Response
 
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.desk.names import read_names
-from matchengine.gateways.web.desk.profit import Ranking, UnknownProfitError, traded
+from matchengine.gateways.web.desk.profit import Ranking, UnknownProfitError, redeemed_by_asset, traded
 from matchengine.gateways.web.market.markets import futures_name, is_perpetual, market_of
 from matchengine.gateways.web.server.api_errors import unsupported
 from matchengine.gateways.web.server.call import Call
@@ -20,6 +20,9 @@ from matchengine.gateways.web.server.paging import in_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import Contract
 from matchengine.venue.client.arguments import phase_name
+
+#: These fields of a position are null in a row for all redeemed markets.
+_OF_ONE_MARKET: Final = ("symbol", "quantity", "avgBuyPrice", "avgSellPrice", "fees", "lastPrice")
 
 
 def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
@@ -86,10 +89,11 @@ async def who_am_i(desk: Desk, call: Call) -> dict[str, Any]:
 
 
 async def positions(desk: Desk, call: Call) -> list[dict[str, Any]]:
-    """The account's positions in listed markets, with their profits at the last prices."""
+    """The account's positions in listed markets, with their profits at the last prices; then its redeemed profits."""
     reader = desk.server.reader_of(call)
     rows = []
-    held = [each for each in traded(await reader.account_status(omit_settled=True)) if not each.delisted]
+    account = await reader.account_status(omit_settled=True)
+    held = [each for each in traded(account) if not each.delisted]
     desk.server.limiter.charge(call.client, len(held))
     for position, status in zip(held, await desk.market_data.statuses([each.symbol for each in held]), strict=True):
         try:
@@ -107,6 +111,8 @@ async def positions(desk: Desk, call: Call) -> list[dict[str, Any]]:
             "asset": market_of(status, desk.server.settings.quote).quote,
         }
         rows.append(row)
+    for asset, redeemed in redeemed_by_asset(account).items():
+        rows.append(dict.fromkeys(_OF_ONE_MARKET) | {"profit": plain(redeemed), "asset": asset})
     return rows
 
 

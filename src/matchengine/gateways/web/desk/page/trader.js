@@ -16,7 +16,7 @@ import { Ticket } from "./ticket.js";
 const POSITIONS_MS = 2000;
 
 const POSITION = {
-  Market: ({ symbol }) => symbol,
+  Market: ({ symbol }) => symbol ?? "Redeemed markets",
   Position: ({ quantity }) => grouped(quantity),
   "Bought at": ({ avgBuyPrice }) => mean(avgBuyPrice),
   "Sold at": ({ avgSellPrice }) => mean(avgSellPrice),
