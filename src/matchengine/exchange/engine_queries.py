@@ -30,6 +30,7 @@ from matchengine.exchange.queries import (
     Redemption,
 )
 from matchengine.exchange.recent_trades import median_price
+from matchengine.exchange.redemptions import HOLDERS_PER_ENTRY
 from matchengine.exchange.treasury import Treasury
 from matchengine.exchange.types import (
     MAX_INT64,
@@ -375,9 +376,9 @@ class EngineQueries:
         """The redemptions that need more payouts, the oldest first."""
         return self._treasury.redemptions.unfinished()
 
-    def payouts(self) -> Iterator[bytes]:
+    def payouts(self, holders_per_entry: int = HOLDERS_PER_ENTRY) -> Iterator[bytes]:
         """The next batches for the leader to log, if a redemption is unfinished.  More may be due after them."""
-        return self._treasury.redemptions.payouts(self._books)
+        return self._treasury.redemptions.payouts(self._books, holders_per_entry)
 
     def bust_count(self) -> int:
         """How many trades were ever busted."""

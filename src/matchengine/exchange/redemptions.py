@@ -85,13 +85,13 @@ class Redemptions:
             pots[each.currency] += each.pot
         return pots
 
-    def payouts(self, books: Books) -> Iterator[bytes]:
+    def payouts(self, books: Books, holders_per_entry: int) -> Iterator[bytes]:
         """The next batches of the oldest unfinished redemption: one for its markets, or enough for all its holders."""
         asset = next(iter(self._unfinished), None)
         if asset is None:
             return iter(())
         holders = books.holders(asset) if self._have_markets_ended(asset, books) else []
-        pages = batched(holders, HOLDERS_PER_ENTRY, strict=False) if holders else [()]
+        pages = batched(holders, holders_per_entry, strict=False) if holders else [()]
         return (pack_payout(asset, accounts) for accounts in pages)
 
     def _have_markets_ended(self, asset: int, books: Books) -> bool:

@@ -4,6 +4,7 @@ import re
 
 import pytest
 from planted_debts import DEBTS
+from planted_endings import ENDINGS
 from planted_entry import ORDER_ENTRY
 from planted_fees import FEES
 from planted_futures import FUTURES
@@ -25,12 +26,13 @@ from matchengine.testing.simulator.workloads import Workload
 
 PLANTED = (
     *KNOWN, *RAFT, *DEBTS, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *FUTURES, *FEES, *READS,
-    *REQUESTS, *LINKS,
+    *REQUESTS, *LINKS, *ENDINGS,
 )  # fmt: skip
 #: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
 BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
-#: futures, shared reads, clients that go from node to node, gateways, overload, and nodes of other clusters.
+#: futures, redemptions, shared reads, clients that go from node to node, gateways, overload, and nodes of other
+#: clusters.
 plain = like(
     lambda world: world.limits.update(max_lag_ticks=0),
     order_entry=0.0,
@@ -38,6 +40,7 @@ plain = like(
     has_money=False,
     has_own_rates=False,
     has_futures=False,
+    has_issuer=False,
     shares_reads=False,
     has_routed_clients=False,
     has_gateways=False,

@@ -19,7 +19,7 @@ from matchengine.testing.simulator.timeline import MS
 
 funded = like(
     steady, has_money=True, client_count=4, sleeps=False, timing=FAST,
-    disk_latency=(60, 3 * MS), learners=0, burst=4, has_futures=False, has_own_rates=False,
+    disk_latency=(60, 3 * MS), learners=0, burst=4, has_futures=False, has_own_rates=False, has_issuer=False,
 )  # fmt: skip
 with_cashier = like(funded, has_gateways=True)
 

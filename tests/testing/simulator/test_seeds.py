@@ -10,11 +10,14 @@ from pathlib import Path
 
 import pytest
 from planted import plain
+from planted_endings import with_issuer
 from planted_money import with_cashier
-from planting import like, with_habits
+from planting import like, tiny_logs, with_habits
 
+from matchengine.exchange import redemptions
 from matchengine.replication.replica.replica import Replica
 from matchengine.testing.simulator import back_office
+from matchengine.testing.simulator.faults import Fault
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
 from tiers import ci, nightly
@@ -48,6 +51,28 @@ def test_the_rule_of_money_follows_a_relisting_to_another_fee_account(monkeypatc
     result = run(Plan(seed=4, steps=8000, nodes=1, faults=()))
     assert result.failure is None
     assert result.counts["refunds by a later fee account"]
+
+
+@pytest.mark.ci
+def test_every_rule_holds_while_redemptions_span_leaders_and_snapshots(monkeypatch):
+    with_habits(like(plain, with_issuer, tiny_logs, think_us=200_000, holders_per_entry=1))(monkeypatch)
+    # So that the cancels and the positions take several entries too.
+    monkeypatch.setattr(redemptions, "ORDERS_PER_ENTRY", 1)
+    monkeypatch.setattr(redemptions, "POSITIONS_PER_ENTRY", 1)
+    missing = {
+        "payouts by a later leader",
+        "restores in a redemption",
+        "refused redemptions",
+        "repeated redemptions",
+        "orders ended by a closing time",
+    }
+    for seed in range(10):
+        result = run(Plan(seed, steps=8000, nodes=3, faults=(Fault.AMBUSH, Fault.KILL, Fault.TRANSFER)))
+        assert result.failure is None, f"seed {seed}"
+        missing = {case for case in missing if not result.counts.get(case)}
+        if not missing:
+            break
+    assert not missing
 
 
 @pytest.mark.nightly
@@ -84,6 +109,8 @@ def test_a_run_that_is_over_leaves_nothing_behind() -> None:
     """Commands are in flight when this run ends; what waits for them must not keep the nodes in memory for ever."""
 
     def replicas() -> int:
+        # What a suspended coroutine touches while it is closed outlives the collection that closes it.
+        gc.collect()
         gc.collect()
         return sum(isinstance(each, Replica) for each in gc.get_objects())
 

@@ -64,7 +64,7 @@ def hurried(lane: Lane, seed: int) -> Lane:
 def options(rule: str, engine: BackendName, seed: int, directory: Path, kafka: Path | None = None) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
     if engine == BackendName.HASHICORP and not kafka:
-        least = Least(faults=2, answers=ANSWERS, books=1, has_liquidation=True)
+        least = Least(faults=2, answers=ANSWERS, books=1, redemptions=1, has_liquidation=True)
         return Options(
             0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least, with_programs=False
         )
@@ -76,6 +76,7 @@ def options(rule: str, engine: BackendName, seed: int, directory: Path, kafka: P
             books=2,
             kinds=kinds,
             busts=1,
+            redemptions=1,
             repeated_instructions=1,
             has_liquidation=True,
             has_resent_in_first_batches=True,

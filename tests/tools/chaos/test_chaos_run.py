@@ -96,6 +96,7 @@ def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
     assert report["operations"]["writes"] >= 100
     assert report["feeds"]["books"] >= 1 and report["feeds"]["reports"] > 100
     assert [*report["executions"]["equal"].values()] == [True] * 5  # the feed, and the query at each node
+    assert report["money"]["redemptions"] >= 1
     assert report["money"]["futures_reports"] > report["futures"]["fills"]
     assert report["futures"]["fills"] > 2 * report["futures"]["liquidations"] > 0
 

@@ -59,6 +59,7 @@ class Ambushes:
                 *(self.kill, self.power, self.pause, self.slow_disk),
             ),
             Moment.CATCHING_UP: (self.power, self.kill, self.cut_off, self.transfer, self.change),
+            Moment.PAYING_OUT: (self.transfer, self.kill, self.power, self.cut_off, self.pause, self.snapshots),
         }
 
     def lie_in_wait(self, chance: Chance) -> str:

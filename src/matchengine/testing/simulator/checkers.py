@@ -25,6 +25,7 @@ from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.shared_reads import Question
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 from matchengine.testing.simulator.watchers import SimulatedWatcher
+from matchengine.venue.leader_entries import PAYOUT_SESSION
 
 #: Counts each execution at each node.
 TIMER_COMMANDS: Final = "commands of timers"
@@ -260,6 +261,8 @@ class Checkers:
         if entry.client == timers.CLIENT_NAME:
             self.context.count(TIMER_COMMANDS)
             self.last_timer_index = max(self.last_timer_index, entry.index)
+        if entry.client == PAYOUT_SESSION and process.leads:
+            self.context.traps.comes(Moment.PAYING_OUT, process.id)
         self._notify("executed", process, entry, answer)
 
     def asked(self, process: SimulatedProcess, command: SessionCommand) -> None:

@@ -17,6 +17,7 @@ from matchengine.exchange.types import NO_OWN_RATE, WHOLE_RATE, CommandType, Exe
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.listing_rules import last_reports
 from matchengine.testing.simulator.oracle import Oracle
@@ -63,7 +64,7 @@ class ChargedFees(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: set[bytes] = set()
+        self._executions = Executions()
         #: By symbol, because the rates outlive a change of tick or lot.
         self._own_rates: dict[str, dict[tuple[int, int], int]] = {}
         #: By instrument, before the next batch.
@@ -71,10 +72,9 @@ class ChargedFees(Checker):
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        if not self.context.has_own_rates or entry.data in self._executed:
+        if not self.context.has_own_rates or not self._executions.add(process, entry):
             return
         # Some node has executed every entry before, so this is the first time in the order of the log.
-        self._executed.add(entry.data)
         exchange = process.user
         assert isinstance(exchange, RecordedExchange)
         self._learn(exchange.engine, entry.data, answer)

@@ -31,6 +31,7 @@ from matchengine.exchange.types import (
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.listing_rules import last_reports
 from matchengine.testing.simulator.market_operator import FUND
@@ -56,14 +57,13 @@ class _FuturesChecker(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: set[bytes] = set()
+        self._executions = Executions()
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        if not self.context.has_futures or entry.data in self._executed:
+        if not self.context.has_futures or not self._executions.add(process, entry):
             return
         # Some node has executed every entry before, so this is the first time in the order of the log.
-        self._executed.add(entry.data)
         exchange = process.user
         assert isinstance(exchange, RecordedExchange)
         engine = exchange.engine

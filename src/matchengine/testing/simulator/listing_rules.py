@@ -25,15 +25,18 @@ from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.layout import (
     KIND_CONTRACT,
     KIND_INSTRUMENT,
+    KIND_PAYOUT,
+    KIND_REDEMPTION,
     KIND_RULES,
     KIND_SPOT_LISTING,
 )
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.spot_listing import unpack_spot_listing
+from matchengine.exchange.spot_listing import SpotListing, unpack_spot_listing
 from matchengine.exchange.types import CommandType, ExecType, Listing, Reason, Rule, Side
-from matchengine.replication.raft.types import Entry, Index
+from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
@@ -42,6 +45,8 @@ from matchengine.util.answers import size_of
 from matchengine.venue.exchange_machine import RecordedExchange
 
 _REJECTIONS: Final = (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
+#: The reasons for which a batch of rules is refused as a whole.
+_REFUSALS: Final = (Reason.MALFORMED_BATCH, Reason.ASSET_RETIRED)
 #: Sizes of ticks and lots are compared in units of 10^-18.
 _DECIMALS: Final = 18
 _ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
@@ -97,8 +102,7 @@ class ListedInstruments(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        #: The batches that the model has read.  The index tells empty ones apart, each of which may let orders expire.
-        self._executed: set[tuple[Index, bytes]] = set()
+        self._executions = Executions()
         #: All instruments by their numbers, and the latest one of each symbol.
         self._listed: dict[int, _Listed] = {}
         self._latest: dict[bytes, _Listed] = {}
@@ -115,9 +119,8 @@ class ListedInstruments(Checker):
         exchange = process.user
         if not isinstance(exchange, RecordedExchange):
             return
-        if (entry.index, entry.data) not in self._executed:
+        if self._executions.add(process, entry):
             # Each node executes in the order of the log, so the first executions of all batches come in that order too.
-            self._executed.add((entry.index, entry.data))
             self._read(process, entry, exchange)
             if answer_header(answer).kind == KIND_SPOT_LISTING:
                 self._list_spot(process, entry, exchange.engine, *unpack_listed(answer))
@@ -125,6 +128,8 @@ class ListedInstruments(Checker):
                 self._define(process, entry, *unpack_listed(answer))
             elif answer_header(answer).kind == KIND_CONTRACT:
                 self._list_contract(*unpack_listed(answer))
+            elif answer_header(answer).kind in (KIND_REDEMPTION, KIND_PAYOUT):
+                self._redeem(process, exchange.engine)
         if entry.data in self._expected:
             self._compare(process, exchange.engine, self._expected[entry.data])
 
@@ -172,7 +177,18 @@ class ListedInstruments(Checker):
         self._define(process, entry, number, reason)
         if not reason and engine.instrument_assets(number) is None:
             self.broken(f"{process.id} lists instrument {number} without its assets")
+        if not reason and any(each.rule == Rule.POSITIONS for each in _listing_in(entry.data).rules):
+            self._listed[number].keeps_positions = True
         self.context.count("listings with assets", not reason)
+
+    def _redeem(self, process: SimulatedProcess, engine: MatchingEngine) -> None:
+        """Note the markets that a redemption has delisted."""
+        for listed in self._latest.values():
+            if listed.is_delisted or not engine.is_delisted(listed.number):
+                continue
+            if not _is_redeemed(engine, listed.number) or listed.number in self._open.values():
+                self.broken(f"{process.id} delists instrument {listed.number}, which is in use, in a redemption")
+            listed.is_delisted = True
 
     def _list_contract(self, number: int, reason: int) -> None:
         """A contract uses up a number.  The clearing house keeps its positions, so its sizes do not matter here."""
@@ -200,6 +216,8 @@ class ListedInstruments(Checker):
                 if engine.is_delisted(order.instrument):
                     self.broken(f"{process.id} has an open order in instrument {order.instrument}, which is delisted")
         for listed in engine.instruments:
+            if _is_redeemed(engine, listed.number):
+                continue  # its positions are freed
             for account in _ACCOUNTS:
                 found = _position(engine, account, self._listed[listed.number])
                 if found != positions.get((account, listed.number), _Position()):
@@ -265,14 +283,23 @@ def last_reports(exchange: RecordedExchange, entry: Entry) -> list[FullReport]:
 def _definition_in(batch: bytes) -> Definition:
     if batch_header(batch).kind != KIND_SPOT_LISTING:
         return unpack_definition(batch)
+    return unpack_definition(pack_batch_header(KIND_INSTRUMENT, 1) + _listing_in(batch).definition)
+
+
+def _listing_in(batch: bytes) -> SpotListing:
     listing = unpack_spot_listing(batch[BATCH_HEADER_BYTES:])
     assert listing is not None
-    return unpack_definition(pack_batch_header(KIND_INSTRUMENT, 1) + listing.definition)
+    return listing
+
+
+def _is_redeemed(engine: MatchingEngine, instrument: int) -> bool:
+    assets = engine.instrument_assets(instrument)
+    return assets is not None and engine.redemption(assets.base) is not None
 
 
 def _positions_rules(data: bytes, reports: list[FullReport]) -> list[_PositionsRule]:
     """The commands of a batch that have turned positions on, in order."""
-    if batch_header(data).kind != KIND_RULES or any(report.reason == Reason.MALFORMED_BATCH for report in reports):
+    if batch_header(data).kind != KIND_RULES or any(report.reason in _REFUSALS for report in reports):
         return []
     rejected = {report.command for report in reports if report.exec_type in _REJECTIONS}
     return [

@@ -27,6 +27,7 @@ from matchengine.exchange.types import ExecType, FuturesEvent, MovementKind, Rea
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.listing_rules import last_reports
 from matchengine.testing.simulator.oracle import Oracle
@@ -49,7 +50,7 @@ class ConservedMoney(Checker):
 
     def __init__(self, context: Context, seen: Seen, oracle: Oracle) -> None:
         super().__init__(context, seen, oracle)
-        self._executed: set[bytes] = set()
+        self._executions = Executions()
         #: Those of each instrument before the next batch.
         self._assets: dict[int, InstrumentAssets | None] = {}
         self._audit = MoneyAudit(self._assets.get)
@@ -66,10 +67,9 @@ class ConservedMoney(Checker):
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
         exchange = process.user
-        if not self.context.has_money or entry.data in self._executed:
+        if not self.context.has_money or not self._executions.add(process, entry):
             return
         # Some node has executed every entry before, so this is the first time in the order of the log.
-        self._executed.add(entry.data)
         assert isinstance(exchange, RecordedExchange)
         engine, reports = exchange.engine, last_reports(exchange, entry)
         with audited(self, process):
@@ -101,6 +101,9 @@ class ConservedMoney(Checker):
             covered = max(report.movement.amount, 0)  # from the report to the receiver, so that both sides are equal
             self._owned[report.account, report.balance.asset] += covered
             self._owned[report.movement.other_account, report.balance.asset] -= covered
+        elif report.balance and report.movement and report.movement.kind == MovementKind.REDEMPTION:
+            # The rule of redemptions knows the right amounts.
+            self._owned[report.account, report.balance.asset] += report.movement.amount
         elif report.futures and (report.exec_type, report.ord_status) == (ExecType.MOVEMENT, FuturesEvent.TRANSFER):
             self._owned[report.account, report.futures.asset] -= report.futures.amount
         elif report.exec_type == ExecType.TRADE and (assets := self._assets.get(report.instrument)):

@@ -27,6 +27,7 @@ from matchengine.replication.storage.stable import encode
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.ending_rules import ClosedMarkets, PaidHolders
 from matchengine.testing.simulator.executions import Executions
 from matchengine.testing.simulator.fee_rules import ChargedFees
 from matchengine.testing.simulator.feed_rules import FollowedFeeds
@@ -62,6 +63,7 @@ from matchengine.testing.simulator.session_rules import (
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 from matchengine.testing.simulator.snapshot_rules import StorableState
 from matchengine.testing.simulator.watch_rules import OrderedWatches
+from matchengine.venue.leader_entries import PAYOUT_SESSION
 
 #: Once in this many indexes, the full states are compared, and not just the answers.
 _COMPARED: Final = 16
@@ -271,8 +273,8 @@ class ExactlyOnce(Checker):
         self._issued[command] += 1
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
-        """See :class:`Checker`; the commands of timers may come twice, and no client issues a refusal."""
-        if entry.client == timers.CLIENT_NAME or entry.data == REFUSAL:
+        """See :class:`Checker`; a leader's own commands may come twice, and no client issues a refusal."""
+        if entry.client in (timers.CLIENT_NAME, PAYOUT_SESSION) or entry.data == REFUSAL:
             return
         if not self._executions.add(process, entry):
             return
@@ -521,6 +523,8 @@ RULES: Final[tuple[type[Checker], ...]] = (
     GatewayRequests,
     GrantedAccounts,
     ListedInstruments,
+    ClosedMarkets,
+    PaidHolders,
     ConservedMoney,
     AuditedFutures,
     RequiredMargin,

@@ -43,6 +43,8 @@ from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
+from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.leader_entries import LeaderEntries
 
 #: Called once, with a result or with an error.
 type Reply = Callable[[object, Exception | None], None]
@@ -52,6 +54,8 @@ _SLICE_BYTES: Final = 250
 _SLICE_US: Final = 5_000
 #: What an overloaded leader expects a command to take.
 _SLOW_COMMAND_S: Final = 0.04
+#: How often a leader looks for unfinished redemptions.
+_PAYOUT_INTERVAL_S: Final = 0.25
 
 
 class SimulatedRequest(msgspec.Struct):
@@ -129,7 +133,8 @@ class _ObservedCommands(GroupedCommands):
 class _IngressNode:
     """A process as the ingress sees it.
 
-    See :class:`matchengine.replication.ingress.contracts.IngressNode`, ``WatchSource`` there, and
+    See :class:`matchengine.replication.ingress.contracts.IngressNode`, ``WatchSource`` there,
+    :class:`matchengine.venue.leader_entries.WritingNode`, and
     :class:`matchengine.replication.ingress.session_requests.CommandNode`.
     """
 
@@ -206,6 +211,9 @@ class _IngressNode:
         self._process.replica.wait_applied(index, reached.settle)
         await reached
 
+    async def wait_applied(self, index: Index) -> Index:
+        return await linearizable_read.wait_readable(self, index)
+
     async def wait_beyond(self, index: Index) -> None:
         passed: SimulatedResult[Outcome] = SimulatedResult()
         self._process.replica.wait_beyond(index, passed.settle)
@@ -261,6 +269,8 @@ class SimulatedServices:
             clock = process.host.now_ns
             alarms = Alarms(timers, process.sessions.context, self._timer_failed)
             process.coroutines.start(self._poll(Timers(self.node, process.sessions, alarms, clock, self._draw_id)))
+        if process.context.has_issuer:
+            process.coroutines.start(self._pay_out())
 
     async def sleep(self, seconds: float) -> None:
         """Continue after this time, as ``asyncio.sleep`` does."""
@@ -276,6 +286,16 @@ class SimulatedServices:
             await self.sleep(INTERVAL_S)
             with suppress(MatchEngineError):
                 await timers.poll()
+
+    async def _pay_out(self) -> None:
+        process = self.process
+        assert isinstance(process.user, RecordedExchange)
+        entries = LeaderEntries(self.node, process.sessions, self._draw_id)
+        while True:
+            await self.sleep(_PAYOUT_INTERVAL_S)
+            if process.leads:
+                with suppress(MatchEngineError):
+                    await entries.pay_out(process.user.engine, process.context.holders_per_entry)
 
     def _timer_failed(self, name: str, error: Exception) -> None:
         self.process.context.fail(TIMERS, f"{name} raises {error!r} at {self.process.id}")

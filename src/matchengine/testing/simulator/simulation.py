@@ -23,6 +23,7 @@ from matchengine.testing.simulator.invariants import (
     MEMORY,
     NEWEST_RESULT,
     PROGRESS,
+    REDEMPTIONS_FINISH,
     STEPS_END,
     TIMERS,
     UNEXPECTED,
@@ -41,6 +42,7 @@ from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
 from matchengine.testing.simulator.world import World
 from matchengine.util import system
+from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Within this time after the last fault everything has to work again, in microseconds.
 RECOVERY_US: Final = 60 * SECOND
@@ -213,6 +215,7 @@ class _Simulation:
             world.is_closing = True
             closed_at = world.timeline.now
             self._wait_for_timers()
+            self._wait_for_redemptions()
             bound += world.timeline.now - closed_at
             world.are_timers_stopped = True
             if self._catch_up(bound):
@@ -222,6 +225,21 @@ class _Simulation:
                 self._wait_for_repairs()
                 self._wait_for_watchers()
                 self._ask_a_restarted_node()
+
+    def _wait_for_redemptions(self) -> None:
+        """Check that the leader finishes every redemption, once no client asks for any."""
+        world = self._world
+        if not world.has_issuer:
+            return
+        exchange = world.checkers.oracle.user
+        assert isinstance(exchange, RecordedExchange)
+
+        def are_finished() -> bool:
+            return not exchange.engine.unfinished_redemptions()
+
+        self._comes_true(self._clients_rest, world.timeline.now + RECOVERY_US, "a client gets no answers")
+        bound = world.timeline.now + RECOVERY_US
+        self._comes_true(are_finished, bound, "a redemption is not finished", REDEMPTIONS_FINISH)
 
     def _wait_for_timers(self) -> None:
         """Check that the timers apply their commands, once no client sends any."""

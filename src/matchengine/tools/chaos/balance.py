@@ -87,7 +87,7 @@ def balance(
     """Add up all acknowledged batches.
 
     ``open_orders`` are those of all accounts in the end, and the ids are those of the next order and trade.  The
-    reports ``of_others`` explain the ids that were used in the bots' market and in the contracts.
+    reports ``of_others`` explain the ids that were used in the markets of other clients.
     """
     calls = [(record.symbol, record.operation.call) for record in records]
     lapsed = {(symbol, call.account) for symbol, call in calls if isinstance(call, Lapse)}

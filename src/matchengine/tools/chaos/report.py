@@ -81,13 +81,14 @@ class MoneyCounts(msgspec.Struct, frozen=True):
     balances: int = 0
     movements: int = 0
     futures_reports: int = 0
+    redemptions: int = 0
 
     def line(self) -> str:
         """As text."""
         return (
             f"money: {self.instructions:,} instructions, {self.repeats:,} repeats, {self.busts:,} busts, "
-            f"{self.fills:,} fills; {self.balances} balances compared, {self.movements:,} movements and "
-            f"{self.futures_reports:,} futures reports audited"
+            f"{self.redemptions:,} redemptions, {self.fills:,} fills; {self.balances} balances compared, "
+            f"{self.movements:,} movements and {self.futures_reports:,} futures reports audited"
         )
 
 

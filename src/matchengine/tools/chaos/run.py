@@ -41,6 +41,7 @@ from matchengine.tools.chaos.funder import Funder, expected_balances, misfits_of
 from matchengine.tools.chaos.futures_traders import FuturesTraders
 from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
+from matchengine.tools.chaos.issuer import Issuer
 from matchengine.tools.chaos.judge import EarlyChecks, Finding, judge
 from matchengine.tools.chaos.monitor import Monitor
 from matchengine.tools.chaos.network import HostNetwork
@@ -97,6 +98,7 @@ class Least(msgspec.Struct, frozen=True):
     busts: int = 0
     repeated_instructions: int = 0
     revocations: int = 0
+    redemptions: int = 0
     has_liquidation: bool = False
     has_resent_in_first_batches: bool = False
 
@@ -214,6 +216,7 @@ class _Run:
             cluster.addresses, accounts, self._may_bust, Random(f"{options.seed}/funder"), certificates.funder()
         )
         self._futures = FuturesTraders(cluster.addresses, Random(f"{options.seed}/futures"), certificates)
+        self._issuer = Issuer(cluster.addresses, Random(f"{options.seed}/issuer"), certificates.operator)
         self._routes = Routes(cluster, accounts, self._market, directory, certificates)
         self._bots = BotFleet(cluster.addresses, directory, options.seed, certificates)
         if options.with_programs:
@@ -329,6 +332,7 @@ class _Run:
                 *self._routes.problems(),
                 *self._bots.problems,
                 *self._futures.problems,
+                *self._issuer.problems,
                 *self._grants.problems(records),
                 *self._funder.problems,
                 *sorted(self._monitor.problems),
@@ -342,8 +346,8 @@ class _Run:
         )
 
     def _other_markets(self) -> list[pb.Report]:
-        """The reports of the bots' market and of the contracts, which share their ids with the traders' instruments."""
-        return [*self._bots.record, *self._futures.record]
+        """The reports of the bots, the contracts and the issuer, whose ids are shared with the traders' instruments."""
+        return [*self._bots.record, *self._futures.record, *self._issuer.record]
 
     async def _until_the_end(self) -> _EndState:
         recovery_s = await self._trade()
@@ -352,6 +356,7 @@ class _Run:
         next_order_id, next_trade_id = await self._probe()
         await self._bots.judge(self._options.recovery_s)
         await self._futures.judge(self._options.recovery_s)
+        await self._issuer.judge(self._options.recovery_s)
         standing = await probe_cluster(self._cluster.admin, self._cluster_addresses(), self._options.recovery_s)
         agree = standing.is_settled and not standing.differing_index
         return _EndState(recovery_s, open_orders, next_order_id, next_trade_id, agree)
@@ -364,6 +369,7 @@ class _Run:
         await self._market.add_assets()
         await self._funder.fund_all()
         await self._futures.list_contracts()
+        await self._issuer.add_currency()
         closing = asyncio.Event()
         helpers = [
             asyncio.create_task(self._gauges.run(self._progress.sample)),
@@ -404,12 +410,13 @@ class _Run:
         seed = self._options.seed
         lanes = [asyncio.create_task(self._faults.run(lane, seed, quiet, is_wanted)) for lane in self._options.lanes]
         end = asyncio.create_task(self._until_over(due_s))
+        issuing = asyncio.create_task(self._issuer.run())
         try:
-            await _first_end([end, *lanes])
+            await _first_end([end, issuing, *lanes])
             quiet.set()
             await asyncio.gather(*lanes)
         finally:
-            await _cancel(end, *lanes)
+            await _cancel(end, issuing, *lanes)
 
     async def _all_have_answers(self) -> bool:
         return len(self._progress.answered_s) == len(self._traders)
@@ -445,6 +452,7 @@ class _Run:
             and len(self._funder.busted) >= least.busts
             and self._funder.repeats >= least.repeated_instructions
             and len(self._grants.revocations) >= least.revocations
+            and self._issuer.redemptions >= least.redemptions
             and not lacks_liquidation
             and not self._lacks_resends()
             and least.kinds <= self._faults.done.keys()
@@ -592,6 +600,7 @@ class _Run:
             balances=len(balances),
             movements=audited.movements,
             futures_reports=audited.futures_reports,
+            redemptions=self._issuer.redemptions,
         )
 
     async def _balances_without_orders(self) -> list[pb.Balance]:

@@ -2,18 +2,16 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable
-from itertools import count
+from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Final
 
-from matchengine.errors import BusyError, MatchEngineError
+from matchengine.errors import MatchEngineError
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.matching_engine import IS_COMPILED
-from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
-from matchengine.replication.sessions import SessionMachine, SessionStatus, decode_answer
-from matchengine.v1.exchange_pb2 import SubmitRequest
+from matchengine.replication.sessions import SessionMachine
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
+from matchengine.venue.leader_entries import LeaderEntries
 from matchengine.venue.trading_days import extensions
 
 if TYPE_CHECKING:
@@ -108,13 +106,13 @@ async def _while_leading(node: RaftNode, work: Callable[[RaftNode], Awaitable[No
 
 async def _write_what_is_due(node: RaftNode) -> None:
     if node.machine_is_readable and (batches := _due_batches(engine_of(node), node.group.clock.read_ns())):
-        await _write(node, batches)
+        await _entries_of(node).pass_time(batches)
 
 
 async def pass_time(node: RaftNode) -> None:
     """Bring the exchange of a leader to the time of its clock now, whether or not something is due."""
     if batches := time_batches(node):
-        await _write(node, batches)
+        await _entries_of(node).pass_time(batches)
 
 
 def time_batches(node: RaftNode) -> list[bytes]:
@@ -124,44 +122,12 @@ def time_batches(node: RaftNode) -> list[bytes]:
     return _due_batches(engine, now) or ([_NOTHING] if engine.time != now else [])
 
 
-async def _write(node: RaftNode, batches: list[bytes]) -> None:
-    async with _own_session(node, "matchengine order endings") as write:
-        for batch in batches:
-            await write(batch)
-
-
 async def _pay_out(node: RaftNode) -> None:
-    """Finish all redemptions.  Only one payout is in flight, so other commands wait for at most one."""
-    engine = engine_of(node)
-    if not engine.unfinished_redemptions():
-        return
-    async with _own_session(node, "matchengine redemptions") as write:
-        # It waits until the books may be read: they may be in the middle of another entry.
-        await node.wait_applied(0)
-        while engine.unfinished_redemptions():
-            for payout in engine.payouts():
-                await write(payout)
-            await node.wait_applied(0)
+    await _entries_of(node).pay_out(engine_of(node))
 
 
-@contextlib.asynccontextmanager
-async def _own_session(node: RaftNode, name: str) -> AsyncIterator[Callable[[bytes], Awaitable[None]]]:
-    """A function that logs a batch, and returns when it is executed.  After an error, the session has to expire."""
-    requests = SessionRequests(node, sessions_of(node))
-    opened = await requests.open(name, draw_session_id)
-    if opened.status is not SessionStatus.OK:
-        raise BusyError(f"the leader cannot open its session {name!r}: {opened.status.name}")
-    sequences = count(1)
-
-    async def write(batch: bytes) -> None:
-        sequence = next(sequences)
-        numbers = SubmitRequest(session_id=opened.value, sequence=sequence, acknowledged=sequence - 1)
-        status = decode_answer((await (await requests.propose(numbers, batch))).result).status
-        if status is not SessionStatus.OK:
-            raise BusyError(f"the leader has lost its session {name!r}: {status.name}")
-
-    yield write
-    await requests.close(opened.value)
+def _entries_of(node: RaftNode) -> LeaderEntries:
+    return LeaderEntries(node, sessions_of(node), draw_session_id)
 
 
 def _due_batches(engine: MatchingEngine, now: int) -> list[bytes]:
