@@ -10,13 +10,11 @@ from matchengine.exchange import levels
 from matchengine.exchange.books import Books
 from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_amount
 from matchengine.exchange.instruments import Instrument, InstrumentTable
-from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.exchange.layout import MAX_ASSETS, MAX_DECIMALS
 from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, pack_name, unpack_asset
 from matchengine.exchange.queries import Asset, InstrumentAssets, Redemption
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
-#: The highest asset number at the newest level.
-MAX_ASSETS: Final = 1_048_576
 #: The highest number of a contract's asset.  The futures part of a report has only 16 bits for it.
 MAX_CONTRACT_ASSET: Final = 65_535
 _MAX_EARLIEST_ASSETS: Final = 4096

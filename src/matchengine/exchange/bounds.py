@@ -71,6 +71,8 @@ RULES: Final[dict[int, RuleValues]] = {
     Rule.END_DAY: RuleValues(highest=1, level=levels.TRADING_DAYS),
     Rule.CLOSES_AT: RuleValues(level=levels.CLOSING_TIMES),
 }
+#: A closing time in an earlier year is a number in another unit than nanoseconds, and a later one exceeds 64 bits.
+CLOSING_YEARS: Final = range(1974, 2262)
 #: The rules that only the books set.
 _READ_ONLY_RULES: Final = (Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.DAY_END)
 #: The units of those rules that have one.

@@ -161,6 +161,9 @@ MAX_DECIMALS: Final = 18
 #: Instruments are numbered from 1 up to this at the newest level.
 MAX_INSTRUMENTS: Final = 1_048_576
 
+#: The highest asset number at the newest level.
+MAX_ASSETS: Final = 1_048_576
+
 #: Maximum number of accounts.  From level 1 on, an order from a new account is rejected once this many exist.
 MAX_ACCOUNTS: Final = 1_048_576
 

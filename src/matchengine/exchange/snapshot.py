@@ -83,14 +83,13 @@ from struct import Struct
 from typing import Any, Final
 
 from matchengine.exchange import levels
-from matchengine.exchange.assets import MAX_ASSETS
 from matchengine.exchange.bounds import HIGHEST_LIMITS, OWN_RATES, is_rule_value
 from matchengine.exchange.calendars import Calendars
 from matchengine.exchange.client_ids import read_blocks
 from matchengine.exchange.gateway_sessions import GatewaySessions, read_sessions
 from matchengine.exchange.grants import Grants, read_grants
 from matchengine.exchange.instruments import Instrument, InstrumentTable, definition_size, max_instruments
-from matchengine.exchange.layout import INSTRUMENT, MAX_INSTRUMENTS
+from matchengine.exchange.layout import INSTRUMENT, MAX_ASSETS, MAX_INSTRUMENTS
 from matchengine.exchange.queries import DaySummary, InstrumentAssets, Position
 from matchengine.exchange.recent_trades import MAX_RECENT_TRADES, RecentTrade
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_RANGES, NO_OWN_RATE, WHOLE_RATE, Limit, Rule

@@ -8,7 +8,7 @@ from decimal import Decimal
 from numbers import Integral
 from typing import Any, Final, Literal, Required, TypedDict, cast, get_type_hints
 
-from matchengine.exchange.bounds import RULES
+from matchengine.exchange.bounds import CLOSING_YEARS, RULES
 from matchengine.exchange.decimals import MAX_TEXT
 from matchengine.exchange.grants import account_range
 from matchengine.exchange.types import Rule
@@ -33,8 +33,6 @@ RULE_RANGES: Final = {
 }
 #: The rules that are a time of day.
 DAILY_TIMES: Final = ("continuous_at", "pre_open_at", "opening_auction_at", "closing_auction_at", "closed_at")
-#: A closing time in an earlier year is a number in another unit than nanoseconds, and a later one exceeds 64 bits.
-CLOSING_YEARS: Final = range(1974, 2262)
 #: The arguments of ``set_assets``.
 ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
