@@ -12,7 +12,8 @@ from matchengine.exchange.full_reports import AMOUNT_BYTES, pack_amount, unpack_
 from matchengine.exchange.instruments import Instrument, InstrumentTable
 from matchengine.exchange.layout import MAX_ASSETS, MAX_DECIMALS
 from matchengine.exchange.money_codec import ASSET, AssetNaming, MoneyOutcome, pack_name, unpack_asset
-from matchengine.exchange.queries import Asset, InstrumentAssets, Redemption
+from matchengine.exchange.queries import Asset, InstrumentAssets
+from matchengine.exchange.redemption_table import RedemptionTable
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, Phase, Reason, Rule
 
 #: The highest number of a contract's asset.  The futures part of a report has only 16 bits for it.
@@ -38,8 +39,7 @@ class AssetTable:
         self._listed: dict[int, Asset] = {}
         #: Deposits less posted withdrawals and redeemed units, by asset number.  Every asset has an entry.
         self.totals: dict[int, int] = {}
-        #: The redemption of each retired asset, by asset number, the oldest first.
-        self.redemptions: dict[int, Redemption] = {}
+        self.redemptions = RedemptionTable()
         #: The listed instruments in which an asset is the base or the quote, if there are any.
         self._markets: dict[int, set[int]] = {}
         #: The delisted instruments in which a listed asset is the base, if there are any.

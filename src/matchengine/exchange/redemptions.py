@@ -19,7 +19,7 @@ from itertools import batched, chain
 from struct import Struct
 from typing import Final, NamedTuple
 
-from msgspec.structs import astuple, replace
+from msgspec.structs import replace
 
 from matchengine.exchange.assets import AssetTable
 from matchengine.exchange.bookings import Bookings, movement_report
@@ -28,12 +28,13 @@ from matchengine.exchange.busts import RunAhead
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, CommandRecord, pack_batch, pack_setting
 from matchengine.exchange.decimals import REDEMPTION_DECIMALS
 from matchengine.exchange.freezes import Freezes
-from matchengine.exchange.full_reports import MovementPart, pack_amount, unpack_amount
+from matchengine.exchange.full_reports import MovementPart
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.layout import COMMAND, KIND_RULES
 from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
 from matchengine.exchange.queries import Redemption
 from matchengine.exchange.redeemed_profits import RedeemedProfits
+from matchengine.exchange.redemption_table import RECORD, unpack_record
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, CommandType, MovementKind, Phase, Reason, Rule
 
 #: The accounts that the leader names in one entry.  Paying them takes a few milliseconds.
@@ -45,10 +46,6 @@ POSITIONS_PER_ENTRY: Final = 1000
 
 _HOLDERS_PER_STEP: Final = 128
 _COUNT: Final = Struct("<I")
-#: asset, currency, payer, holders, is_finished, and five amounts: price, units, units left, paid, pot
-_RECORD: Final = Struct("<IIII?16s16s16s16s16s")
-_RECORD_NUMBERS: Final = 5
-_RECORDS_PER_CHUNK: Final = 4096
 
 
 class MarketControls(NamedTuple):
@@ -225,11 +222,12 @@ class Redemptions:
             if not books.has_orders(number):
                 controls.delist(number)
         if not self._assets.markets(asset):
-            self._fold_positions(self._records[asset], books)
+            # The positions get the share of the entry's time that the cancels have left.
+            self._fold_positions(self._records[asset], books, POSITIONS_PER_ENTRY * max(left, 0) // ORDERS_PER_ENTRY)
             yield
 
-    def _fold_positions(self, redemption: Redemption, books: Books) -> None:
-        left = POSITIONS_PER_ENTRY
+    def _fold_positions(self, redemption: Redemption, books: Books, most: int) -> None:
+        left = most
         for number in self._assets.past_markets(redemption.asset):
             named = books.assets(number)
             assert named is not None
@@ -270,15 +268,14 @@ class Redemptions:
 
     def freeze(self) -> Iterator[bytes]:
         """Copy the records, and return them in snapshot format, in chunks that any thread may read."""
-        return chain(_chunks(list(self._records.values())), self.profits.freeze())
+        return chain((_COUNT.pack(len(self._records)), self._records.pack()), self.profits.freeze())
 
     def load(self, take: Callable[[int], bytes]) -> None:
         """Load the output of :meth:`freeze`; ``take(n)`` reads n bytes.  Raises ValueError for invalid data."""
         known = self._assets.totals
         for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
-            fields = _RECORD.unpack(take(_RECORD.size))
-            amounts = [*map(unpack_amount, fields[_RECORD_NUMBERS:])]
-            each = Redemption(*fields[:_RECORD_NUMBERS], *amounts)
+            each = unpack_record(take(RECORD.size))
+            amounts = each.price, each.units, each.units_left, each.paid, each.pot
             are_assets = each.asset in known and each.currency in known and each.asset != each.currency
             are_amounts = 0 <= min(amounts) <= max(amounts) < MAX_AMOUNT_UNITS
             if not (are_assets and are_amounts) or each.asset in self._records:
@@ -311,9 +308,3 @@ class Redemptions:
             and not self._funding.has_withdrawals(asset)
             and all(books.rule(number, Rule.PHASE) == Phase.HALTED for number in self._assets.markets(asset))
         )
-
-
-def _chunks(records: list[Redemption]) -> Iterator[bytes]:
-    yield _COUNT.pack(len(records))
-    for chunk in batched(map(astuple, records), _RECORDS_PER_CHUNK, strict=False):
-        yield b"".join(_RECORD.pack(*row[:_RECORD_NUMBERS], *map(pack_amount, row[_RECORD_NUMBERS:])) for row in chunk)
