@@ -33,6 +33,7 @@ from benchmarks import (
     overload,
     readers,
     recovery,
+    redemptions,
     single_orders,
     snapshot_waits,
     stores,
@@ -68,6 +69,8 @@ GROUPS = {
         "history": history.candles,
         "polling": history.polling,
         "positions": futures.positions,
+        "ended": redemptions.many_markets,
+        "payout": redemptions.one_payout,
         "journal": journal.large_journal,
         "hammer": word_tracker.hammer,
         "exchange_core": engines.exchange_core,
@@ -91,7 +94,19 @@ _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
 #: These parts bring candles, orders or commands of their own.
-_WITHOUT_FLOW = ("order_book", "history", "polling", "backtest", "markets", "callers", "pauses", "distance", "overload")
+_WITHOUT_FLOW = (
+    "order_book",
+    "history",
+    "polling",
+    "backtest",
+    "markets",
+    "callers",
+    "pauses",
+    "distance",
+    "overload",
+    "ended",
+    "payout",
+)
 #: The figures of these parts vary so little that their third digit counts.
 _PRECISE = (COSTS, "distance")
 
@@ -224,7 +239,7 @@ def main(arguments: list[str]) -> None:
         plan = counts.counted_plan(options.beside)
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
-        sizes |= {"burst_s": 0.3, "scanned_prices": 1000}
+        sizes |= {"burst_s": 0.3, "scanned_prices": 1000, "redeemed_markets": 50, "holders": 2000}
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )

@@ -46,7 +46,7 @@ async def _three_nodes(plan: Plan, name: str) -> _Rates:
 async def _one_machine(plan: Plan, name: str) -> _Rates:
     preparation, batches = plan.load(name)
     batches = batches[:_SPOT_BATCHES]
-    cost = await _machine_pass(preparation, batches)
+    cost = await machine_pass(preparation, batches)
     if not cost["trades"]:
         raise RuntimeError(f"the flow {name!r} has made no trade, so its orders were refused")
     return {"one state machine with its journal: messages per CPU second": len(batches) * BATCH / cost["cpu_s"]}
@@ -56,15 +56,15 @@ async def positions(plan: Plan) -> Rows:
     """Each event is one log entry, in a new process."""
     preparation = many_positions(plan.positions)
     costs = {
-        "a funding": await _machine_pass(preparation, [mark_at(100)], f"--later-s={FUNDING_INTERVAL_S}"),
-        "a crash that liquidates them all": await _machine_pass(preparation, [mark_at(CRASH_PERCENT)]),
+        "a funding": await machine_pass(preparation, [mark_at(100)], f"--later-s={FUNDING_INTERVAL_S}"),
+        "a crash that liquidates them all": await machine_pass(preparation, [mark_at(CRASH_PERCENT)]),
     }
     for event, cost in costs.items():
         figures = {"longest step, ms": 1000 * cost["longest_step_s"], "total, ms": 1000 * cost["cpu_s"]}
         yield f"{plan.positions:,} positions: {event}", figures
 
 
-async def _machine_pass(preparation: list[bytes], batches: list[bytes], *options: str) -> Figures:
+async def machine_pass(preparation: list[bytes], batches: list[bytes], *options: str) -> Figures:
     """What benchmarks/machine_pass.py prints."""
     with quiet_directory() as directory:
         return await fed(THIS.python(_PASS, str(len(preparation)), str(directory), *options), preparation + batches)

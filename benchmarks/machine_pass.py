@@ -34,6 +34,10 @@ def begin_counting() -> None:
         sys.exit(f"vgdb has ended with code {vgdb.returncode}")
 
 
+def longest_gap(times: list[float]) -> float:
+    return max(later - earlier for earlier, later in pairwise(times))
+
+
 def main(settings: int, directory: str, *, is_counted: bool, later_s: int) -> None:
     exchange = RecordedExchange(retention=Retention())
     machine = SessionMachine(exchange)
@@ -51,18 +55,20 @@ def main(settings: int, directory: str, *, is_counted: bool, later_s: int) -> No
         for index, data in enumerate(envelopes, 1)
     ]
 
-    def apply(some: list[Entry]) -> float:
-        """Returns the CPU time of the longest step, during which a node does nothing else."""
+    def apply(some: list[Entry]) -> dict[str, float]:
+        """Returns the CPU time of the longest step, during which a node does nothing else, and of the longest entry."""
         marks = [time.process_time()]
+        ends = marks.copy()
         for entry in some:
             execution = machine.begin(entry)
             while execution.step() is None:
                 marks.append(time.process_time())
             exchange.journal.reach(entry.index)
             marks.append(time.process_time())
+            ends.append(marks[-1])
         exchange.journal.seal()
         exchange.journal.write()
-        return max(later - earlier for earlier, later in pairwise(marks))
+        return {"longest_step_s": longest_gap(marks), "longest_entry_s": longest_gap(ends)}
 
     apply(entries[:first_measured])
     calm_the_collector()
@@ -70,9 +76,9 @@ def main(settings: int, directory: str, *, is_counted: bool, later_s: int) -> No
         begin_counting()
     began_s = time.process_time()
     os.getppid()
-    longest_step_s = apply(entries[first_measured:])
+    longest = apply(entries[first_measured:])
     os.getppid()
-    cost = {"cpu_s": time.process_time() - began_s, "longest_step_s": longest_step_s}
+    cost = {"cpu_s": time.process_time() - began_s} | longest
     print(json.dumps(cost | {"trades": exchange.engine.totals()[2]}), flush=True)
     # Python's cleanup would take as long as the batches.
     os._exit(0)
