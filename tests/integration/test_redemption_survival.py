@@ -111,4 +111,4 @@ async def test_each_of_3000_holders_is_paid_once_whoever_dies(tmp_path, go_progr
         assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
         audit = await asyncio.to_thread(matchengine_process, "audit", "--json", *at_cluster)
         assert audit.code == 0, audit.out + audit.err
-        assert audit.last["totals"] == {"USD": f"{2 * TOTAL + 10}.00", "YES": "0", "OTHER": "0"}
+        assert audit.last["totals"] == {"USD": f"{2 * TOTAL + 10}.00", "OTHER": "0"}
