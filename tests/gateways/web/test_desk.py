@@ -114,8 +114,10 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert [each["what"] for each in told if each["who"] == "operator teacher"] == [
         "add asset USD with 2 decimals",
         "add asset ACME with 0 decimals",
-        "list instrument ACME with tick 0.01 and lot 1, to trade ACME for USD, with fees to account 99, "
-        "with the rules positions 1, maker fee 1000, taker fee 2000",
+        (
+            "list instrument ACME with tick 0.01 and lot 1, to trade ACME for USD, with fees to account 99, "
+            "with the rules positions 1, maker fee 1000, taker fee 2000"
+        ),
         "deposit 5000.00 USD in account 1",
         "deposit 5000.00 USD in account 1 (no effect)",
         "deposit 7.00 USD in account 1 (no effect)",

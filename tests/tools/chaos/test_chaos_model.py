@@ -143,6 +143,7 @@ NOT_CHANGED = {
     *(Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.POSITIONS, Rule.AUCTION_TIME),
     *(Rule.CONTINUOUS_AT, Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSING_AUCTION_AT, Rule.CLOSED_AT),
     *(Rule.MAKER_FEE, Rule.TAKER_FEE, Rule.REFRESH_SEED, Rule.DAY_END, Rule.CALENDAR, Rule.END_DAY),
+    Rule.CLOSES_AT,  # the issuer sets it, in markets of its own
 }
 
 

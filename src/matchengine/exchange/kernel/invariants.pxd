@@ -73,6 +73,7 @@ cdef inline int _check_index(str name, const Index* index, const Pool* pool) exc
 
 cdef inline int _check_listed(const State* state) except -1:
     cdef uint32_t number, older = 0, expected = state.oldest_instrument, tick_tables = 0, own_rules = 0
+    cdef int rule
     cdef const Instrument* instrument
     for number in range(1, state.pools.instruments.used):
         instrument = instrument_at(state, number)
@@ -88,9 +89,9 @@ cdef inline int _check_listed(const State* state) except -1:
     _expect("instrument", older, "newer", expected, 0)
     _expect("all", "instruments", "newest_instrument", state.newest_instrument, older)
     _expect("pool", "rules", "count", state.pools.rules.count, own_rules + 1)
-    for number in range(RULES):
-        _expect("rule", number, "NO_RULES", rules_at(state, NO_RULES)[number], 0)
-        _expect("rule", number, "DELISTED_RULES", rules_at(state, DELISTED_RULES)[number], DELISTED * (number == PHASE))
+    for rule in range(RULES):
+        _expect("rule", rule, "NO_RULES", rules_at(state, NO_RULES)[rule], 0)
+        _expect("rule", rule, "DELISTED_RULES", rules_at(state, DELISTED_RULES)[rule], DELISTED * (rule == PHASE))
     return _expect("pool", "tick_tables", "count", state.pools.tick_tables.count, tick_tables)
 
 
