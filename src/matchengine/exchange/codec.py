@@ -362,6 +362,15 @@ def pack_setting(kind: CommandType, name: int, value: int, instrument: int, acco
     return CommandRecord(kind, side=name, instrument=instrument, account=account, price=value, quantity=start).pack()
 
 
+def instruments_with_rule(records: bytes, rule: int) -> Iterator[int]:
+    """The instruments for which these whole records set the ``rule``.  The records need not be valid commands."""
+    return (
+        instrument
+        for kind, name, _, _, instrument, *_ in COMMAND.iter_unpack(records)
+        if (kind, name) == (CommandType.SET_RULE, rule)
+    )
+
+
 def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
     """Unpack whole records into commands, each with the attributes, futures terms and conditions that precede it."""
     return (command for command, _ in split_commands(records))

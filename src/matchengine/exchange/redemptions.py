@@ -25,12 +25,19 @@ from matchengine.exchange.assets import AssetTable
 from matchengine.exchange.bookings import Bookings, movement_report
 from matchengine.exchange.books import Books
 from matchengine.exchange.busts import RunAhead
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, CommandRecord, pack_batch, pack_setting
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    CommandRecord,
+    instruments_with_rule,
+    pack_batch,
+    pack_setting,
+)
 from matchengine.exchange.decimals import REDEMPTION_DECIMALS
 from matchengine.exchange.freezes import Freezes
 from matchengine.exchange.full_reports import MovementPart
 from matchengine.exchange.funding import Funding
-from matchengine.exchange.layout import COMMAND, KIND_RULES
+from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
 from matchengine.exchange.queries import Redemption
 from matchengine.exchange.redeemed_profits import RedeemedProfits
@@ -101,10 +108,7 @@ class Redemptions:
         if not self._unfinished or len(body) % COMMAND_BYTES:
             return False
         halted = {number for asset in self._unfinished for number in self._assets.markets(asset)}
-        return any(
-            (kind, rule) == (CommandType.SET_RULE, Rule.PHASE) and instrument in halted
-            for kind, rule, _, _, instrument, *_ in COMMAND.iter_unpack(body)
-        )
+        return not halted.isdisjoint(instruments_with_rule(body, Rule.PHASE))
 
     def _worth(self, terms: RedemptionTerms | Redemption, units: int) -> int:
         """What these units are paid, rounded down to the currency's smallest unit."""
