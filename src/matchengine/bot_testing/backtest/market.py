@@ -13,7 +13,7 @@ from matchengine.errors import InputError
 from matchengine.gateways.web.market.candles import INTERVALS, interval_start
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.up.flows.candle_file import CandleFile, read_candles
-from matchengine.up.flows.file_dates import FileDates, date_text
+from matchengine.up.flows.file_dates import FileDates, date_text, require_common_date
 from matchengine.up.flows.funding_file import hours_for, read_rates
 from matchengine.up.venue_file.inheritance import BUILT_IN
 from matchengine.up.venue_file.model import (
@@ -148,6 +148,7 @@ def _market(
     source: str | Path, changes: list[str], by_symbol: dict[str, FileDates], fills: FillRule | None
 ) -> MarketPlan:
     dates = by_symbol.values()
+    require_common_date(dates, "a backtest plays each file at its own dates, so use files of the same dates")
     start_ms = max(each.live_ms - each.phase_ms for each in dates)
     # After the end of its file, a market would trade at a price that stands.
     shortest = min(dates, key=lambda each: each.end_ms)

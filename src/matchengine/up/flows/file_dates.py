@@ -1,11 +1,12 @@
 """Shifts the dates in a venue's files of candles to those of the venue.
 
 Rules of this file.  Files whose times overlap share one calendar: the venue's time is theirs plus one shift, which
-changes only at a start.  A restart continues where the furthest of them has stopped.
+changes only at a start.  A restart continues where the furthest of them has stopped.  Files without a common date are
+refused, unless the venue file accepts them.
 """
 
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from datetime import timedelta
 from operator import attrgetter
 from typing import NamedTuple
@@ -117,12 +118,27 @@ class _Calendar:
         return max(earlier_ms, self.shift_for(furthest.file_ms, now_ms))
 
 
-def share_calendars(files: Iterable[FileDates], on_event: OnEvent) -> None:
+def require_common_date(files: Collection[FileDates], remedy: str) -> None:
+    """Raise InputError, which ends in ``remedy``, if one of the files ends before another begins."""
+    if not files:
+        return
+    early = min(files, key=attrgetter("end_ms"))
+    late = max(files, key=attrgetter("first_ms"))
+    if early.end_ms <= late.first_ms:
+        raise InputError(
+            f"{late.name}: begins at {date_text(late.first_ms)}, but {early.name} ends at {date_text(early.end_ms)}, "
+            f"so they have no date in common; {remedy}"
+        )
+
+
+def share_calendars(files: Collection[FileDates], on_event: OnEvent, *, may_mix_dates: bool) -> None:
     """Give one calendar to the files that overlap, and warn of what that changes or cannot achieve."""
 
     def warn(text: str) -> None:
         on_event(VenueEvent("warning", text))
 
+    if not may_mix_dates:
+        require_common_date(files, "use files of the same dates, or accept these with mixed_dates = true in [venue]")
     groups: list[list[FileDates]] = []
     for file in sorted(files, key=attrgetter("first_ms")):
         if groups and file.first_ms < max(each.end_ms for each in groups[-1]):

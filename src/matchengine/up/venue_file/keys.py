@@ -129,6 +129,12 @@ VENUE: Final = KeyTable(
         "max_client_connections": Key(
             _WHOLE, "The most connections to the web gateway from one address, up to 3,000; a page holds 10.", "`900`"
         ),
+        "mixed_dates": Key(
+            _FLAG,
+            "Accepts files of candles [without a common date](docs/specifications/candle-files.md#one-calendar). "
+            "A backtest never accepts them.",
+            "`false`",
+        ),
         "test": Key(
             _FLAG,
             "Runs a [test venue](docs/guides/test-clock.md), with one node and a clock that you control.",
