@@ -145,6 +145,19 @@ def test_a_past_of_candles_is_traded_on_the_other_backend(tmp_path, go_programs)
         assert 99 <= Decimal(reader.instrument_status("ACME").last_price) <= 102
 
 
+@pytest.mark.parametrize("kind", ["nodes = 1", "test = true"])
+def test_candles_without_a_common_date_are_refused_before_a_node_starts(tmp_path, kind):
+    lines = [f'venue = {{ {kind}, port = 0, web = "127.0.0.1:0" }}']
+    for symbol, day in ("A", "2024-03-01"), ("B", "2024-04-01"):
+        (tmp_path / f"{symbol}.csv").write_text("".join(f"{day} 00:0{minute},9,9,9,9,50\n" for minute in range(3)))
+        lines.append(f'instruments.{symbol}.flow.candles = "{symbol}.csv"')
+    (tmp_path / "venue.toml").write_text("\n".join(lines))
+    done = run_here("up", tmp_path / "venue.toml")
+    assert done.code == 2
+    assert "mixed_dates = true in [venue]" in done.err
+    assert not (tmp_path / "venue-data" / "node1").exists()
+
+
 def listening_at(address):
     try:
         return socket.create_server(("127.0.0.1", int(address.rpartition(":")[2])))

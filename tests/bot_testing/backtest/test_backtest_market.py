@@ -210,3 +210,24 @@ def test_a_venue_file_has_a_backtests_fills_unless_it_or_the_option_names_others
     Path("venue.toml").write_text(f'extends = "binance"\n{flow}')
     (flow,) = market_of_venue_file(Path("venue.toml"), None, option).flows().values()
     assert (flow.fills, flow.spread_ticks) == expected
+
+
+def test_files_without_a_common_date_are_refused():
+    early = candles("BTCUSDT.csv")
+    late = candles("ETHUSDT.csv", first_minute=12)
+    cause = "ETHUSDT.csv: begins at 2024-03-01 00:12, but BTCUSDT.csv ends at 2024-03-01 00:12, .* at its own dates"
+    with pytest.raises(InputError, match=cause):
+        market_of(early, late, past_s=0)
+    Path("venue.toml").write_text(
+        'extends = "binance"\n'
+        "venue.mixed_dates = true\n"
+        f'instruments.BTCUSDT.flow = {{ candles = "{early}" }}\n'
+        f'instruments.ETHUSDT.flow = {{ candles = "{late}" }}\n'
+    )
+    with pytest.raises(InputError, match=cause):
+        market_of_venue_file(Path("venue.toml"), None)
+
+
+def test_files_whose_common_dates_are_all_in_the_past_are_refused():
+    with pytest.raises(InputError, match=r"BTCUSDT\.csv: ends at 2024-03-01 00:12, .* or a shorter past"):
+        market_of(candles("BTCUSDT.csv"), candles("ETHUSDT.csv", first_minute=10), past_s=120)
