@@ -9,7 +9,7 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
 
   system         Debian's compiler, Maven, PostgreSQL, Chromium and network tools; needs root.  It also checks
                  that Go 1.27, Java 25 and Node.js 26 are there, because Debian's are too old
-  clients        ccxt, python-binance, Binance's SDKs, Playwright and the packages of the notebook, into .venv
+  clients        ccxt, python-binance, Binance's SDKs, Playwright, databento-dbn and the notebook's packages, into .venv
   go, java       the Go programs and the Java libraries (QuickFIX/J, Kafka) that tests start
   nginx, prometheus, etcd
                  Debian's programs, unpacked and not started; etcd is for make bench
@@ -179,7 +179,9 @@ install_bot() {
 install() {
     case $1 in
         system) install_system ;;
-        clients) "${pip[@]}" install -c constraints.txt --no-compile --group web-clients --group notebook ;;
+        clients)
+            "${pip[@]}" install -c constraints.txt --no-compile --group web-clients --group notebook --group databento
+            ;;
         go)
             GOGC=400 .venv/bin/python tests/support/go_programs.py >/dev/null
             go -C examples/go_fills mod download

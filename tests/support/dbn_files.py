@@ -1,6 +1,6 @@
 """Writes files in Databento's binary format, DBN.  tests/data/test_dbn_files.py has Databento's own package read them.
 
-    write_dbn(directory / "day.dbn.zst", [mbo("R N - 0 0"), HEARTBEAT, mbo("A B 10.25 5 1", instrument_id=8)], version=2)
+write_dbn(directory / "day.dbn.zst", [mbo("R N - 0 0"), HEARTBEAT, mbo("A B 10.25 5 1", instrument_id=8)], version=2)
 """
 
 import csv
