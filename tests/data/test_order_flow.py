@@ -143,7 +143,10 @@ def test_a_missing_table_is_an_error_of_the_system(tmp_path):
         (with_column("note", '"open'), "line 3: ',' expected after"),
         (CSV.replace("cancel,1", "cancel,"), "line 7: cl_ord_id '' is not a number, or a text"),
         (CSV.replace("new,3", "new,1.23457E+11"), "line 6: cl_ord_id '1.23457E+11' is a number that may have been"),
-        (CSV.replace("cancel,1", "\ndelete,1"), "line 8: action 'delete' is not one of cancel, new, reduce, replace"),
+        (
+            CSV.replace("cancel,1", "\ndelete,1"),
+            "line 8: action 'delete' is not one of cancel, clear, new, reduce, replace",
+        ),
         (CSV.replace("1,buy", "1,long"), "line 2: side 'long' is not one of buy, sell"),
         (CSV.replace("1,buy", "1,"), "line 2: a new order needs a side"),
         (CSV.replace("10.25", ""), "line 2: without a price this is a market order, which cannot be gtc"),

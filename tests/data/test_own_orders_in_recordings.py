@@ -149,23 +149,23 @@ def test_an_own_iceberg_does_not_let_an_execution_move_on(tmp_path):
 def test_a_table_that_is_cut_by_hand_leaves_no_dead_order(tmp_path):
     table = recording(lobster, tmp_path, SWEEP)
     book = OrderBook()
-    book.replay(table[:3])
+    book.replay(table[:4])
     book.limit(SELL, 7, 9, account=1)
-    assert (fills(book.replay(table[3:])), recorded_orders(book)) == ({"own": 7, 1: 7}, {2: 6, 3: 10})
+    assert (fills(book.replay(table[4:])), recorded_orders(book)) == ({"own": 7, 1: 7}, {2: 6, 3: 10})
 
 
 def test_own_rows_may_be_in_the_table(tmp_path):
     rows = [row | {"account": 0} for row in recording(lobster, tmp_path, SWEEP).to_pylist()]
-    rows.insert(3, rows[2] | {"account": 1, "price": 9, "quantity": 7})
+    rows.insert(4, rows[3] | {"account": 1, "price": 9, "quantity": 7})
     rows.append(rows[-1] | {"account": 1, "action": "cancel", "cl_ord_id": 99})
     book = OrderBook()
     replay = book.replay(pa.Table.from_pylist(rows))
-    assert (recorded_orders(book), replay.rejections) == ({2: 6, 3: 10}, {5: "UNKNOWN_ORDER"})
+    assert (recorded_orders(book), replay.rejections) == ({2: 6, 3: 10}, {6: "UNKNOWN_ORDER"})
 
 
 def test_a_row_whose_order_was_never_there_is_a_rejection(tmp_path):
     table = recording(lobster, tmp_path, [("cancel", 1, 10)])
-    assert OrderBook().replay(table[1:]).rejections == {2: "UNKNOWN_ORDER"}
+    assert OrderBook().replay(table[2:]).rejections == {2: "UNKNOWN_ORDER"}
 
 
 @pytest.mark.parametrize("is_order_entry", [False, True])

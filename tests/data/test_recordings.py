@@ -39,14 +39,14 @@ def fills(replay):
 def test_a_day_keeps_its_times_messages_and_unexplained_executions(tmp_path):
     table = data.order_flow(lobster(tmp_path))
     assert table["time"].to_pylist() == [
-        34200 * 10**9 + 1,
+        *[34200 * 10**9 + 1] * 2,
         *(each * 10**8 for each in (342010, 342020, 342030, 342055)),
     ]
-    assert table["message"].to_pylist() == [1, 2, 3, 4, 7]
-    assert table["unexplained"].to_pylist() == [0, 0, 0, 1, 0]
+    assert table["message"].to_pylist() == [1, 1, 2, 3, 4, 7]
+    assert table["unexplained"].to_pylist() == [0, 0, 0, 0, 1, 0]
     replay = OrderBook().replay(table, levels=1)
     assert fills(replay) == [(5, 10.01, 10), (6, 10.01, 3)]
-    assert replay.depth["ask_quantity"][:, 0].tolist() == [10, 20, 30, 26, 13]
+    assert replay.depth["ask_quantity"][:, 0].tolist() == [0, 10, 20, 30, 26, 13]
 
 
 def test_an_order_that_is_passed_and_never_named_again_was_not_there(tmp_path):
@@ -64,7 +64,7 @@ def test_an_order_that_is_passed_and_never_named_again_was_not_there(tmp_path):
 
 def test_times_never_decrease(tmp_path):
     day = [DAY[0], (DAY[1][0].replace("34201", "34100"), DAY[1][1])]
-    assert data.order_flow(lobster(tmp_path, day))["time"].to_pylist() == [34200 * 10**9 + 1] * 2
+    assert data.order_flow(lobster(tmp_path, day))["time"].to_pylist() == [34200 * 10**9 + 1] * 3
 
 
 @pytest.mark.parametrize("kind", ["message", "orderbook"])
@@ -197,8 +197,8 @@ FLOW = (*BOOK, "F A 10.5 4 2, C A 10.5 4 2", "F A 10.5 4 1, C A 10.5 4 1", "M B 
 
 def test_rows_have_their_times_and_sequences(read):
     table = read(mbo(*FLOW))
-    assert table["message"].to_pylist() == [1, 2, 3, 4, 5, 6]
-    assert table["time"].to_pylist() == [START_NS + each for each in range(1, 7)]
+    assert table["message"].to_pylist() == [0, 1, 2, 3, 4, 5, 6]
+    assert table["time"].to_pylist() == [START_NS + each for each in range(7)]
     assert table["price"].type == pa.decimal128(38, 2)
 
 
@@ -219,7 +219,7 @@ def test_each_form_of_the_file_gives_the_same_table(read, form):
 
 
 def test_a_file_without_orders_gives_an_empty_table(read):
-    assert len(read(mbo("R N - 0 0"))) == len(read(HEADER)) == 0
+    assert len(read(mbo("N N - 0 0"))) == len(read(HEADER)) == 0
 
 
 @pytest.mark.parametrize(
@@ -268,4 +268,4 @@ def test_the_table_of_a_recording_is_sent_without_a_warning(read):
 
     client = Client()
     data.send_orders(client, read(mbo(*FLOW)), "ABC")
-    assert len(client) == 6
+    assert len(client) == 7

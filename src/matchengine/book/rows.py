@@ -40,20 +40,23 @@ REPORT: Final = record_type(
     ("<i8", "order_id cl_ord_id orig_cl_ord_id trade_id price last_px last_qty leaves_qty cum_qty"),
 )
 
-_LIMIT, _MARKET, _CANCEL, _REDUCE, _REPLACE, _NEW = range(6)
+_LIMIT, _MARKET, _CANCEL, _REDUCE, _REPLACE, _CLEAR, _NEW = range(7)
 _ACTIONS: Final = {
     "limit": _LIMIT,
     "market": _MARKET,
     "cancel": _CANCEL,
     "reduce": _REDUCE,
     "replace": _REPLACE,
+    "clear": _CLEAR,
     "new": _NEW,
 }
 #: These arrays are indexed by action.  A REPLACE has no order type, so that field holds its ReplaceFlag bits.
-_TYPES: Final = np.array([*[CommandType.NEW] * 2, CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE], "u1")
+_TYPES: Final = np.array(
+    [*[CommandType.NEW] * 2, CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE, CommandType.CANCEL_ALL], "u1"
+)
 _KEEP_PROTECTIONS: Final = ReplaceFlag.KEEP_POST_ONLY | ReplaceFlag.KEEP_SELF_TRADE
-_ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS], "u1")
-_DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0], "u1")
+_ORD_TYPES: Final = np.array([OrdType.LIMIT, OrdType.MARKET, 0, 0, _KEEP_PROTECTIONS, 0], "u1")
+_DEFAULT_TIMES_IN_FORCE: Final = np.array([TimeInForce.GTC, TimeInForce.IOC, 0, 0, 0, 0], "u1")
 #: The time-in-force choices of a single call, plus "opening" and "close", which CSV files of order flow use.
 _TIMES_IN_FORCE: Final = arguments.TIMES_IN_FORCE | {
     "opening": arguments.TIMES_IN_FORCE["at-the-opening"],
@@ -142,12 +145,13 @@ def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Sca
     is_new = actions <= _MARKET
     is_limit = actions == _LIMIT
     is_replace = actions == _REPLACE
+    has_id = actions != _CLEAR
     sides = table["side"].choices(arguments.SIDES, is_new)
     table["side"].require(is_new, "a new order needs a side")
     table["quantity"].require(is_new & table["amount"].is_empty, "a new order needs a quantity")
     table["quantity"].require(actions == _REDUCE, "a reduce needs the quantity to take off")
     table["price"].require(is_limit & table["peg"].is_empty, "a limit order needs a price")
-    table["cl_ord_id"].require(~is_new, "a cancel, reduce or replace needs the id of its order")
+    table["cl_ord_id"].require(has_id & ~is_new, "a cancel, reduce or replace needs the id of its order")
     times_in_force = _DEFAULT_TIMES_IN_FORCE[actions]
     if "time_in_force" in table:
         column = table["time_in_force"]
@@ -158,11 +162,11 @@ def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Sca
     commands["how"] = _ORD_TYPES[actions] | times_in_force << 4
     commands["instrument"] = INSTRUMENT
     commands["price"] = table["price"].counts(prices, is_limit | is_replace)
-    commands["quantity"] = table["quantity"].counts(quantities, actions != _CANCEL)
+    commands["quantity"] = table["quantity"].counts(quantities, has_id & (actions != _CANCEL))
     if "account" in table:
         commands["account"] = table["account"].wholes(arguments.MAX_ACCOUNT, np.ones(table.length, bool))
     if "cl_ord_id" in table:
-        client_ids = table["cl_ord_id"].client_ids(np.ones(table.length, bool))
+        client_ids = table["cl_ord_id"].client_ids(has_id)
         commands["cl_ord_id"] = client_ids * is_new
         commands["orig_cl_ord_id"] = client_ids * ~is_new
     if is_replace.any():

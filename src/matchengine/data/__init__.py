@@ -21,7 +21,8 @@ from matchengine.data.history import (
     statement,
     trades,
 )
-from matchengine.data.order_flow import order_flow, send_orders
+from matchengine.data.order_flow import order_flow
+from matchengine.data.sent_orders import send_orders
 from matchengine.data.tables import book
 
 __all__ = [

@@ -1,7 +1,7 @@
-"""Order flow from files, and to a running exchange."""
+"""Order flow from files, as tables."""
 
 from array import array
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from decimal import Decimal
 from os import PathLike
 from pathlib import Path
@@ -10,7 +10,7 @@ from typing import Any, Final
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from matchengine.data.tables import DIGITS, column_table, decimals, joined
+from matchengine.data.tables import DIGITS, decimals
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.readers.files import read_recording
@@ -19,27 +19,20 @@ from matchengine.readers.recordings.flash import is_flash, load_flash
 from matchengine.readers.recordings.lobster import load_lobster, load_lobster_files
 from matchengine.readers.recordings.lobster_files import find_pair, is_lobster_name
 from matchengine.readers.recordings.order_file import (
-    ATTRIBUTES,
     COLUMNS,
     DECIMALS,
     ORIGINS,
     REPLACE_TERMS,
-    command_of,
-    contradiction,
     read_orders,
 )
 from matchengine.readers.recordings.workload import Origins, ReplayWorkload
 from matchengine.readers.table_text import TableText, decode_table
-from matchengine.sync import ExchangeClient
-from matchengine.util.column_names import leave_out
 from matchengine.util.user_files import expand_home
-from matchengine.venue.client.columns import ANSWER_COLUMNS
 
-#: Commands that are sent at once.
-_BATCH: Final = 1000
 _ACTIONS: Final = {
     CommandType.NEW: "new",
     CommandType.CANCEL: "cancel",
+    CommandType.CANCEL_ALL: "clear",
     CommandType.REDUCE: "reduce",
     CommandType.REPLACE: "replace",
 }
@@ -100,20 +93,6 @@ def _read(place: Path, ignore: Collection[str]) -> pa.Table:
     return pa.table({name: _array(name, values) for name, values in read_orders(text, ignore).items()})
 
 
-def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:
-    """Send a table of orders to an instrument, and return the exchange's reports as a table.
-
-    Raises ValueError, before anything is sent, if a row is for another symbol or account, or is inconsistent.
-    """
-    _check_columns(orders, {"symbol": symbol, "account": account})
-    _check_rows(orders)
-    tables = [column_table(ANSWER_COLUMNS, [])]
-    for batch in orders.to_batches(max_chunksize=_BATCH):
-        commands = [command_of(row, symbol, account) for row in batch.to_pylist()]
-        tables.append(column_table(ANSWER_COLUMNS, client.send(commands)))
-    return joined(tables)
-
-
 def _table_of(workload: ReplayWorkload, origins: Origins) -> pa.Table:
     places = workload.price_decimals
     rows = [
@@ -149,24 +128,3 @@ def _array(name: str, values: list[Any]) -> pa.Array:
     if name == "cl_ord_id" and not (values and isinstance(values[0], str)):
         return pa.array(values, pa.uint64())
     return pa.array(values, _TYPES.get(name, pa.string()))
-
-
-def _check_columns(orders: pa.Table, destination: Mapping[str, object]) -> None:
-    for name, column in zip(orders.column_names, orders.columns, strict=True):
-        if name in destination:
-            for value in column.drop_null().unique().to_pylist():
-                if value != destination[name]:
-                    raise ValueError(
-                        f"orders: a row has the {name} {value!r}, but they are sent with {destination[name]!r}; "
-                        "filter the table, or drop the column"
-                    )
-        elif name not in (*COLUMNS, *ATTRIBUTES, *REPLACE_TERMS, *ORIGINS) and column.null_count < len(column):
-            leave_out(name, column.drop_null()[0], "orders")
-
-
-def _check_rows(orders: pa.Table) -> None:
-    names = ("action", "side", "price", "quantity", "time_in_force", *ATTRIBUTES, *REPLACE_TERMS)
-    # Most rows have the same values as another.
-    for row in orders.group_by([name for name in names if name in orders.column_names]).aggregate([]).to_pylist():
-        if problem := contradiction(row):
-            raise ValueError(f"orders: {', '.join(f'{name} {value}' for name, value in row.items())}: {problem}")

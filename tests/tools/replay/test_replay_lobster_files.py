@@ -65,6 +65,7 @@ def test_events_become_commands_and_fills(tmp_path):
     taker = 2**62 + 3
     assert recording.workload.symbol == "ABC"
     assert commands_of(recording) == [
+        (0, "q", -1, 0, 0),
         (1, "D", 21, 1000, 50),
         (0, "D", 11, 1010, 10),  # older than the file, in the order in which the exchange numbered them
         (0, "D", 12, 1020, 30),
@@ -82,7 +83,7 @@ def test_executions_out_of_turn_become_cancels(tmp_path, capsys):
     messages = "1,1,5,10,1000,1\n2,1,6,10,1000,1\n3,4,6,10,1000,1\n4,4,5,4,1000,1\n"
     books = "".join(f"9999999999,0,1000,{left},{NOTHING}\n" for left in (10, 20, 10, 6))
     recording = load_lobster(write(tmp_path / "day", messages, books))
-    assert [command[1:3] for command in commands_of(recording)[:3]] == [("D", 5), ("D", 6), ("F", 6)]
+    assert [command[1:3] for command in commands_of(recording)[1:4]] == [("D", 5), ("D", 6), ("F", 6)]
     assert len(recording.trades) == 1
     assert replay(tmp_path / "day", capsys)[0] == 0
 
@@ -96,7 +97,7 @@ def test_orders_that_left_outside_the_visible_levels_are_removed(tmp_path):
         f"{empty},11,1,{empty},9,3\n"
     )
     recording = load_lobster(write(tmp_path / "day", messages, books))
-    assert [command[:3] for command in commands_of(recording)[3:]] == [(4, "F", 7), (0, "F", 5), (0, "D", 2**62 + 2)]
+    assert [command[:3] for command in commands_of(recording)[4:]] == [(4, "F", 7), (0, "F", 5), (0, "D", 2**62 + 2)]
 
 
 class Exchange:

@@ -3,6 +3,7 @@
 Rules of this file:
 
 * Only the actions A (add), C (cancel), M (modify) and R (clear) change the book, as in Databento's own books.
+* A snapshot begins with a clear, whether or not the file has an R there.
 * A fill (F) announces that the order's next C or M, in the same event, is an execution.
 * The commands never cross the book, because a matching book would invent trades.  An order that would cross is held
   back until the end of the first event after which it no longer does.  Its fills until then are not trades.
@@ -15,6 +16,7 @@ from collections.abc import Sequence
 from matchengine.exchange.types import Side
 from matchengine.readers.recordings.databento_rows import (
     F_MAYBE_BAD_BOOK,
+    F_SNAPSHOT,
     REQUIRED,
     SIDES,
     Row,
@@ -83,6 +85,9 @@ class _Translator:
         """Add the commands of an event."""
         last = event[-1]
         self.entry.time_ns = last.time_ns
+        if event[0].flags & F_SNAPSHOT:
+            self.entry.message = last.sequence
+            self._clear()
         has_own_books = is_packet_of_messages(event)
         for row in event if has_own_books else self._in_matching_order(event):
             if self._held[Side.BUY].ranks or self._held[Side.SELL].ranks:
@@ -129,11 +134,17 @@ class _Translator:
         if row.has_order:
             self._take_order(row)
         elif row.action == "R":
-            for order_id in [*self._places]:
-                self._remove(order_id)
+            self._clear()
         elif row.action == "F" and row.order_id in self._places:
             # The fills of an auction have no side, and no incoming order causes them.
             self._unexplained += 1
+
+    def _clear(self) -> None:
+        self._drop_announced()
+        self._places.clear()
+        for held in self._held.values():
+            held.clear()
+        self.entry.clear()
 
     def _take_order(self, row: Row) -> None:
         known = self.entry.sides[SIDES[row.side]]

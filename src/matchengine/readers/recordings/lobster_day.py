@@ -3,6 +3,7 @@
 LOBSTER has neither the incoming order that caused an execution nor the events outside the visible price levels.
 Rules of this file:
 
+* The first recorded book is a snapshot, so the commands begin with a clear.
 * Executions with the same time and side become one immediate-or-cancel order, if they follow price-time priority.
   Otherwise they become reductions and cancels of the resting orders.
 * After every event the known orders are compared with the recorded book.  Missing orders are added and surplus ones
@@ -94,6 +95,9 @@ class _Translator:
         self._line = events[-1].line
         self._entry.message = self._line
         self._entry.time_ns = first.time_ns
+        if not self._sequences:
+            self._entry.clear()
+            self._sequences.append(0)
         known = self._sides[first.side]
         if first.kind is MessageKind.SUBMISSION:
             self._newest = max(self._newest, first.order_id)

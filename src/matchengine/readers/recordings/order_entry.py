@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from matchengine.exchange.types import Side
-from matchengine.readers.recordings.workload import Origins, cancel, new_order, reduce, reenter
+from matchengine.readers.recordings.workload import Origins, cancel, clear, new_order, reduce, reenter
 
 #: Above the ids of all exchanges; higher ids are free for orders that a translation adds.
 MAX_ORDER_ID: Final = 2**62
@@ -62,6 +62,12 @@ class KnownSide:
         if not queue:
             del self.queues[rank], self.totals[rank], self.ranks[bisect_left(self.ranks, rank)]
         return False
+
+    def clear(self) -> None:
+        """Forget all orders."""
+        self.ranks.clear()
+        self.queues.clear()
+        self.totals.clear()
 
     def quantity(self, rank: int, order_id: int) -> int:
         """The open quantity of an order; 0 if it is not known at this rank."""
@@ -130,6 +136,13 @@ class OrderEntry:
         side = Side.BUY if known.side is Side.SELL else Side.SELL
         self._emit(new_order(taker, side, abs(fills[-1].rank), quantity, ioc=True))
         return taker
+
+    def clear(self) -> None:
+        """End all orders, including those of an earlier file."""
+        for known in self.sides.values():
+            known.clear()
+        if self.commands[-1:] != [clear()]:
+            self._emit(clear())
 
     def count_unexplained(self, executions: int = 1) -> None:
         """Count executions that have not become trades, at the latest command."""

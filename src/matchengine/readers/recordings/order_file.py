@@ -19,6 +19,7 @@ from matchengine.readers.recordings.workload import (
     MAX_UINT64,
     ReplayWorkload,
     cancel,
+    clear,
     new_order,
     reduce,
     reenter,
@@ -43,7 +44,7 @@ DECIMALS: Final = ("price", "quantity", "stop_price", "activation_price", "amoun
 #: The values of each column; None for an empty cell.  Prices and quantities are decimal strings.
 type OrderColumns = dict[str, list[Any]]
 
-_ACTIONS: Final = ("cancel", "new", "reduce", "replace")
+_ACTIONS: Final = ("cancel", "clear", "new", "reduce", "replace")
 _SIDES: Final = {"buy": Side.BUY, "sell": Side.SELL}
 _TIMES_IN_FORCE: Final = {
     "gtc": pb.TIME_IN_FORCE_GTC,
@@ -164,6 +165,9 @@ def command_of(row: Mapping[str, Any], symbol: str, account: int) -> pb.Command:
     """The command of a row without a contradiction; an order without a price is a market order."""
     command = pb.Command(account=account, symbol=symbol)
     action = row["action"]
+    if action == "clear":
+        command.cancel_all.symbol = symbol
+        return command
     cl_ord_id = row["cl_ord_id"]
     price = _text(row.get("price"))
     quantity = _text(row.get("quantity"))
@@ -249,6 +253,8 @@ def _pack_plain(
     action: str, order_id: int, side: str, price: int | None, quantity: int | None, time_in_force: str | None
 ) -> bytes:
     """The bytes that ``pack_commands`` makes of a plain row.  Without protobuf, a file loads several times as fast."""
+    if action == "clear":
+        return clear()
     if action == "cancel":
         return cancel(order_id)
     if action == "replace":

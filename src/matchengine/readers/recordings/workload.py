@@ -112,6 +112,11 @@ def cancel(order_id: int) -> bytes:
     return CommandRecord(CommandType.CANCEL, account=ACCOUNT, orig_cl_ord_id=_target(order_id)).pack()
 
 
+def clear() -> bytes:
+    """End all orders that the recording has entered so far."""
+    return CommandRecord(CommandType.CANCEL_ALL, instrument=INSTRUMENT_NUMBER, account=ACCOUNT).pack()
+
+
 def reduce(order_id: int, quantity: int) -> bytes:
     """Reduce an order by ``quantity``; it keeps its place in the queue."""
     return _amend(CommandType.REDUCE, order_id, quantity=quantity)

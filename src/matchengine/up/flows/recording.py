@@ -35,11 +35,12 @@ def read_recorded_flow(path: Path, form: str) -> Recording:
         workload = load_flash(path).workload
         return _evenly(path, workload.messages, partial(_row, workload))
     day = load_lobster(path)
-    recording = _evenly(path, day.workload.messages, partial(_row, day.workload))
-    if find_files(path):  # only LOBSTER's own files are replayed at their own pace
-        times_ns = day.origins.times_ns
-        return Recording([(time_ns - times_ns[0]) / 1e9 for time_ns in times_ns], recording.row)
-    return recording
+    if not find_files(path):  # only LOBSTER's own files are replayed at their own pace
+        return _evenly(path, day.workload.messages, partial(_row, day.workload))
+    # A flow clears its account by itself, and its bookmark does not count the clear with which the day begins.
+    times_ns = day.origins.times_ns[1:]
+    recording = _evenly(path, len(times_ns), lambda at: _row(day.workload, at + 1))
+    return Recording([(time_ns - times_ns[0]) / 1e9 for time_ns in times_ns], recording.row)
 
 
 def _evenly(path: Path, commands: int, row: Callable[[int], Mapping[str, Any]]) -> Recording:
