@@ -45,6 +45,8 @@ RUNNABLE := $(VENV)/.runnable
 STAMP := $(VENV)/.installed
 KERNEL := src/matchengine/exchange/kernel
 CYTHON := $(shell find src -name '*.pyx' -o -name '*.pxd')
+# A file of Python is compiled if a .pxd file has its types.
+CYTHON += $(wildcard $(patsubst %.pxd,%.py,$(filter %.pxd,$(CYTHON))))
 COMPILED := $(VENV)/.compiled
 # The demonstrations send so few orders that the reference book will do.  A compiled kernel has to be current.
 DEMO_READY := $(if $(wildcard $(KERNEL)/*.so),$(COMPILED),$(RUNNABLE))

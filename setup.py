@@ -1,4 +1,6 @@
-"""Compiles every ``.pyx`` file with Cython, and the program of the engine ``hashicorp``.
+"""Compiles modules with Cython, and the program of the engine ``hashicorp``.
+
+The modules are the ``.pyx`` files, and the ``.py`` files whose C types are in a ``.pxd`` file of the same name.
 
 The modules serve only the version of Python that builds them, because the limited API would slow down every call.
 
@@ -27,7 +29,8 @@ from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
 from setuptools.errors import BaseError, CCompilerError
 
-SOURCES = sorted(Path("src").rglob("*.pyx"))
+TYPED_PYTHON = [source for source in Path("src").rglob("*.py") if source.with_suffix(".pxd").exists()]
+SOURCES = sorted([*Path("src").rglob("*.pyx"), *TYPED_PYTHON])
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
 IS_WINDOWS = sys.platform == "win32"
 USER_FLAGS = shlex.split(os.environ.get("CFLAGS", ""))
@@ -36,6 +39,8 @@ USER_FLAGS = shlex.split(os.environ.get("CFLAGS", ""))
 FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *USER_FLAGS]
 #: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
 DIRECTIVES = {"language_level": 3, "cdivision": True}
+#: Python's annotations are for mypy.  A variable that the ``.pxd`` file omits has the type of its values.
+TYPED_PYTHON_DIRECTIVES = {"language_level": 3, "annotation_typing": False, "infer_types": True}
 #: None is the compiler that built Python.  On Windows that is MSVC, which cannot compile the kernel.
 COMPILER = "mingw32" if IS_WINDOWS else None
 #: What the modules need: Python's headers and objects, and the extensions to C of gcc and clang on 64-bit machines.
@@ -142,8 +147,9 @@ class BuildModules(build_ext):
     def _translate(self, module: Extension) -> None:
         from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
 
+        directives = TYPED_PYTHON_DIRECTIVES if module.sources[0].endswith(".py") else DIRECTIVES
         (translated,) = cythonize(
-            module, include_path=["src"], build_dir=self.build_temp, compiler_directives=DIRECTIVES, quiet=True
+            module, include_path=["src"], build_dir=self.build_temp, compiler_directives=directives, quiet=True
         )
         module.sources = translated.sources
 
@@ -155,6 +161,9 @@ class BuildModules(build_ext):
             place.unlink(missing_ok=True)
         super().run()
         if not all(place.exists() for place in places):
+            # A module that is compiled from Python cannot use the plain classes of another.
+            for source in TYPED_PYTHON:
+                Path(self.get_ext_fullpath(module_name(source))).unlink(missing_ok=True)
             give_up("the C compiler failed, see above")
 
 

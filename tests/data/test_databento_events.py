@@ -39,9 +39,9 @@ def lines(*events, last=LAST):
 
 @pytest.fixture
 def read(tmp_path):
-    def read(rows, header=HEADER):
+    def read(rows, header=HEADER, **options):
         (tmp_path / "mbo.csv").write_text("\n".join([header, *rows]))
-        return data.order_flow(tmp_path / "mbo.csv")
+        return data.order_flow(tmp_path / "mbo.csv", **options)
 
     return read
 
@@ -121,6 +121,26 @@ def test_an_auction_costs_only_its_own_fills(read, fills, opening, unexplained):
     assert quotes(day)[3:] == [(500, 10.5, 2, 11, 9), (600, 10, 5, 11, 9)]
 
 
+@pytest.mark.parametrize(
+    ("event", "wanted", "unexplained"),
+    [
+        ("T N 10.5 1 0, F N 10.5 1 2, C A 10.5 1 2", [(10.5, 1)], 0),
+        ("T N 10.0 2 0, F N 10.0 2 1, M B 10.0 3 1", [(10, 2)], 0),
+        ("T N 11.0 5 0, F N 11.0 4 3, F N 10.5 1 2, M A 11.0 5 3, C A 10.5 1 2", [(10.5, 1), (11, 4)], 0),
+        ("T N 10.5 1 0, F N 10.5 1 2, F B 10.0 5 1, C A 10.5 1 2, C B 10.0 5 1", [(10, 5), (10.5, 1)], 0),
+        ("T B 10.5 1 1, F N 10.5 1 1, F A 10.5 1 2, M B 10.0 4 1, C A 10.5 1 2", [(10.5, 1)], 0),
+        ("A A 10.2 1 4, F N 10.2 1 4, C A 10.2 1 4", [(10.2, 1)], 0),
+        ("F N 11.0 1 3, M A 11.0 8 3", [], 1),
+        ("F N 10.45 1 2, C A 10.5 1 2", [], 1),
+        ("F N 10.5 0 2, C A 10.5 1 2", [], 1),
+    ],
+    ids=["ask", "bid", "sweep", "both sides", "incoming", "just added", "out of turn", "another price", "no size"],
+)
+def test_a_fill_without_a_side_is_a_trade(read, event, wanted, unexplained):
+    day = OrderBook().replay(read(lines(*BOOK, event)))
+    assert ([trade[1:] for trade in trades(day)], day.unexplained, day.rejections) == (wanted, unexplained, {})
+
+
 @pytest.mark.parametrize(("flags", "last"), [(SNAPSHOT, LAST), (SNAPSHOT, 0), (0, 0)])
 def test_a_snapshot_is_one_message(read, flags, last):
     snapshot = [line(BOOK[0], 50, 8, flags, 8), line(BOOK[2], 50, 5, flags, 5), line(BOOK[1], 50, 6, flags | last, 6)]
@@ -147,23 +167,25 @@ def test_an_execution_in_the_pre_open_spares_the_users_order(read):
 
 # --- incomplete files ------------------------------------------------------------------------
 
-UNKNOWN = "line 5 changes order 8, which the file has not added; request the data from midnight UTC"
-HAS_GAP = "line 9 has Databento's flag for a gap"
+UNKNOWN = "changes order 8, which the file has not added, .*; request the data from midnight UTC"
 
 
 @pytest.mark.parametrize(
-    ("events", "gaps", "complaint"),
+    ("rows", "complaint", "bids"),
     [
-        (("C B 9.0 1 8", "C B 9.0 1 9"), 0, UNKNOWN),
-        (("M B 9.0 1 8",), 0, UNKNOWN),
-        (("N N 0 0 0",) * 4, 2, f"wrong: {HAS_GAP}"),
-        (("C B 9.0 1 8",) * 4, 1, f"{UNKNOWN}.*{HAS_GAP}"),
+        (lines(*BOOK, "C B 9.0 1 8", "C B 9.0 1 9"), f"line 5: action C {UNKNOWN}", 1),
+        (lines(*BOOK, "M B 9.0 1 8"), f"line 5: action M {UNKNOWN}", 2),
+        (lines(*BOOK, "F B 10.2 1 8, C B 10.2 1 8"), f"line 6: action C {UNKNOWN}", 1),
+        ([*lines(*BOOK), line("T N 10.0 1 0", 900, 900, LAST | GAP)], "line 5: flags 132 have F_MAYBE_BAD_BOOK", 1),
     ],
+    ids=["cancel", "modify", "execution", "gap"],
 )
-def test_an_incomplete_file_says_so_once(read, events, gaps, complaint):
-    with pytest.warns(UserWarning, match=f"mbo.csv: the recording is incomplete.*{complaint}") as told:
-        read([*lines(*BOOK, *events), *[line("T N 10.0 1 0", 900, 900, LAST | GAP)] * gaps])
-    assert len(told) == 1
+def test_an_incomplete_file_is_refused_unless_a_partial_book_will_do(read, rows, complaint, bids):
+    with pytest.raises(ValueError, match=f"mbo.csv: {complaint}.*, or pass partial_book=True"):
+        read(rows)
+    book = OrderBook()
+    book.replay(read(rows, partial_book=True))
+    assert len(book.depth().bids) == bids
 
 
 def test_the_fills_of_hidden_and_incoming_orders_are_no_omission(read):
@@ -181,13 +203,13 @@ def parquet():
 
 DBN = b"DBN\x03\xc6\0\0\0" + b"GLBX.MDP3".ljust(198, b"\0")
 BINARY = {
-    "dbn": (DBN, "DBNStore.from_file"),
-    "dbn.zst": (pa.compress(DBN, "zstd", asbytes=True), "DBNStore.from_file"),
+    "dbn": (DBN, r"only Python's data\.order_flow"),
+    "dbn.zst": (pa.compress(DBN, "zstd", asbytes=True), r"only Python's data\.order_flow"),
     "parquet": (parquet(), "is a Parquet file"),
 }
 
 
-@pytest.mark.parametrize("load", [data.order_flow, read_one_flow, load_flash, load_lobster])
+@pytest.mark.parametrize("load", [read_one_flow, load_flash, load_lobster])
 @pytest.mark.parametrize("form", BINARY)
 def test_a_binary_file_is_known_by_its_content(tmp_path, form, load):
     content, advice = BINARY[form]

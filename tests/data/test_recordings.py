@@ -129,9 +129,9 @@ def mbo(*messages, is_raw=False):
 
 @pytest.fixture
 def read(tmp_path):
-    def read(content):
+    def read(content, **options):
         (tmp_path / "mbo.csv").write_bytes(content if isinstance(content, bytes) else content.encode())
-        return data.order_flow(tmp_path / "mbo.csv")
+        return data.order_flow(tmp_path / "mbo.csv", **options)
 
     return read
 
@@ -177,12 +177,11 @@ RULES = {
 }
 
 
-@pytest.mark.filterwarnings("ignore:.*the recording is incomplete")
 @pytest.mark.parametrize("rule", RULES)
 def test_an_action_changes_the_book_as_it_does_databentos(read, rule):
     message, *wanted = RULES[rule]
     book = OrderBook(floats=True)
-    replay = book.replay(read(mbo(*BOOK, message)))
+    replay = book.replay(read(mbo(*BOOK, message), partial_book=True))
     assert [asks(book), fills(replay), replay.unexplained] == wanted
     assert not replay.rejections
 
@@ -225,7 +224,7 @@ def test_a_file_without_orders_gives_an_empty_table(read):
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        (mbo(*BOOK).replace("1108,A,B", "7,A,B"), "line 5: instrument_id 7 of publisher_id 2 follows instrument_id 11"),
+        (mbo(*BOOK).replace("1108,A,B", "7,A,B"), "instrument_id= among 1108 ('ABC', 3 rows), 7 ('ABC', 1 row)"),
         (mbo(*BOOK).replace("2,1108,A,B", "3,1108,A,B"), "line 5: instrument_id 1108 of publisher_id 3 follows"),
         (mbo(*BOOK).replace(",160,", ",10,"), "line 2: rtype '10' is not 160; only the schema mbo"),
         (mbo(*BOOK).replace(",130,", ",192,"), "line 3: flags 192 mark a price level"),

@@ -5,14 +5,14 @@ import pytest
 from matchengine.cli.limits_file import read_limits
 from matchengine.data import order_flow
 from matchengine.errors import InputError
-from matchengine.readers.recordings.lobster_files import read_messages
+from matchengine.readers.recordings.lobster_rows import Messages
 from matchengine.up.flows.candle_formats import open_table
 from matchengine.up.flows.funding_file import read_rates
 from matchengine.up.venue_file.roster import read_roster
 
 READERS = {
     "orders": order_flow,
-    "messages": read_messages,
+    "messages": Messages,
     "limits": read_limits,
     "candles": open_table,
     "funding": lambda path: read_rates([path]),

@@ -27,7 +27,7 @@ def record_type(*groups: tuple[str, str]) -> np.dtype[Any]:
 
 
 #: ``layout.COMMAND`` as a NumPy dtype.
-_COMMAND: Final = record_type(
+COMMAND: Final = record_type(
     ("u1", "type side how flags"),
     ("<u4", "instrument account invalid"),
     ("<u8", "cl_ord_id orig_cl_ord_id"),
@@ -156,7 +156,7 @@ def _plain_commands(table: Table, actions: Array, prices: Scale, quantities: Sca
     if "time_in_force" in table:
         column = table["time_in_force"]
         times_in_force = np.where(column.is_empty, times_in_force, column.choices(_TIMES_IN_FORCE, is_new))
-    commands = np.zeros(table.length, _COMMAND)
+    commands = np.zeros(table.length, COMMAND)
     commands["type"] = _TYPES[actions]
     commands["side"] = sides
     commands["how"] = _ORD_TYPES[actions] | times_in_force << 4
@@ -202,7 +202,7 @@ def _add_terms(table: Table, actions: Array, commands: Array, maker: Commands) -
         ids = {name: int(commands[row][name]) for name in ("account", "cl_ord_id", "orig_cl_ord_id")}
         packed = structs.replace(command, instrument=INSTRUMENT, **ids).pack()
         attributes[row] = packed[:-COMMAND_BYTES]
-        commands[row] = np.frombuffer(packed[-COMMAND_BYTES:], _COMMAND)[0]
+        commands[row] = np.frombuffer(packed[-COMMAND_BYTES:], COMMAND)[0]
     return attributes
 
 

@@ -12,7 +12,6 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
-from matchengine.cli.progress import progress
 from matchengine.cli.show import moment
 from matchengine.cli.times import OptionalTime
 from matchengine.errors import RefusedError
@@ -24,6 +23,7 @@ from matchengine.replication.client.nodes.waiting import waiting
 from matchengine.tools.audit.run import Audit, Findings, RangeVerdict, write_moment
 from matchengine.tools.audit.sources import Source, of_cluster, of_path
 from matchengine.util.printable import json_line, printable
+from matchengine.util.progress import progress
 from matchengine.venue.client.arguments import time_ns
 from matchengine.venue.journal_repair import UNREAD_BYTES
 

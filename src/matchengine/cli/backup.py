@@ -18,7 +18,6 @@ from cyclopts import Parameter, Token
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.cli.progress import progress
 from matchengine.errors import NewerVersionError, RefusedError, StorageError
 from matchengine.replication.backends.backup_restore import OpenBackup, checked_backup
 from matchengine.replication.client.admin import Admin
@@ -42,6 +41,7 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.replication.storage.streamed_files import streamed_files
 from matchengine.store import Store
 from matchengine.util.printable import printable
+from matchengine.util.progress import progress
 from matchengine.util.shielding import shield
 from matchengine.util.system import command_line
 from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest

@@ -1,5 +1,6 @@
 """Whether the matching kernel was compiled, or the reference book runs in its place."""
 
+from collections.abc import Iterator
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 
@@ -26,11 +27,17 @@ def _module_of(source: Path) -> Path | None:
     return next(filter(Path.exists, candidates), None)
 
 
+def _sources() -> Iterator[Path]:
+    """What may have been compiled: a ``.pyx`` file, or Python whose types are in a ``.pxd`` file."""
+    yield from (_SETUP.parent / "src").rglob("*.pyx")
+    yield from filter(Path.exists, (types.with_suffix(".py") for types in (_SETUP.parent / "src").rglob("*.pxd")))
+
+
 def is_stale() -> bool:
     """Whether a compiled module in this checkout is older than its source, or than a ``.pxd`` file beside that."""
     return _SETUP.exists() and any(
         file.stat().st_mtime > module.stat().st_mtime
-        for source in (_SETUP.parent / "src").rglob("*.pyx")
+        for source in _sources()
         if (module := _module_of(source))
         for file in (source, *source.parent.glob("*.pxd"))
     )

@@ -9,12 +9,12 @@ from rich.table import Column, Table
 from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, parse_accounts, whole
-from matchengine.cli.progress import progress
 from matchengine.cli.show import console, to_json
 from matchengine.errors import FundingError
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.util.printable import json_line, printable
+from matchengine.util.progress import progress
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import ExchangeReader

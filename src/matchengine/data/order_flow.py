@@ -2,40 +2,31 @@
 
 from array import array
 from collections.abc import Collection
-from decimal import Decimal
+from operator import index
 from os import PathLike
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, SupportsIndex
 
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from matchengine.data.tables import DIGITS, decimals
-from matchengine.exchange.codec import unpack_commands
-from matchengine.exchange.types import CommandType, Side, TimeInForce
-from matchengine.readers.files import read_recording
-from matchengine.readers.recordings.databento import is_databento, load_databento
-from matchengine.readers.recordings.flash import is_flash, load_flash
+from matchengine.data.recorded_table import recorded_table
+from matchengine.data.tables import decimals
+from matchengine.errors import InputError
+from matchengine.exchange.types import MAX_INT64
+from matchengine.readers.binary_formats import is_dbn
+from matchengine.readers.files import StreamedFile
+from matchengine.readers.recordings.databento import translate
+from matchengine.readers.recordings.databento_csv import CsvRecording, is_databento
+from matchengine.readers.recordings.dbn import DbnRecording
+from matchengine.readers.recordings.flash import is_flash, read_flash
 from matchengine.readers.recordings.lobster import load_lobster, load_lobster_files
 from matchengine.readers.recordings.lobster_files import find_pair, is_lobster_name
-from matchengine.readers.recordings.order_file import (
-    COLUMNS,
-    DECIMALS,
-    ORIGINS,
-    REPLACE_TERMS,
-    read_orders,
-)
-from matchengine.readers.recordings.workload import Origins, ReplayWorkload
-from matchengine.readers.table_text import TableText, decode_table
+from matchengine.readers.recordings.order_file import DECIMALS, REPLACE_TERMS, read_orders
+from matchengine.readers.recordings.workload import Origins
+from matchengine.readers.table_text import StreamedText
 from matchengine.util.user_files import expand_home
 
-_ACTIONS: Final = {
-    CommandType.NEW: "new",
-    CommandType.CANCEL: "cancel",
-    CommandType.CANCEL_ALL: "clear",
-    CommandType.REDUCE: "reduce",
-    CommandType.REPLACE: "replace",
-}
 #: Of the columns that have neither text, decimals nor ids.
 _TYPES: Final = {
     "account": pa.uint32(),
@@ -46,13 +37,23 @@ _TYPES: Final = {
 }
 
 
-def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
+def order_flow(
+    path: str | PathLike[str],
+    *,
+    ignore: Collection[str] = (),
+    instrument_id: int | None = None,
+    partial_book: bool = False,
+) -> pa.Table:
     """Read a recording of orders, and return a table with one row per command.
 
-    ``path`` is a day of LOBSTER data (its directory, or one of its two files), Databento's order-by-order CSV file, a
-    CSV file with this table's columns, or a recording in the format of ``matchengine replay --format flash``.  Recorded
-    order ids are increased by one, because 0 is not a valid id.  A ``replace`` changes an order's price and open
-    quantity, and moves it to the back of the queue; ``quantity_is_leaves`` and ``lose_place`` say so in its row.
+    ``path`` is Databento's order-by-order file (DBN or CSV), a day of LOBSTER data (its directory, or one of its two
+    files), a CSV file with this table's columns, or a recording in the format of ``matchengine replay --format flash``.
+    Recorded order ids are increased by one, because 0 is not a valid id.  A ``replace`` changes an order's price and
+    open quantity, and moves it to the back of the queue; ``quantity_is_leaves`` and ``lose_place`` say so in its row.
+
+    ``instrument_id`` chooses one of the instruments in Databento's file.  If there are several, the error lists them.
+    A file that begins during the day, or has a gap, cannot give right books, and is refused unless ``partial_book`` is
+    true.  Files of any size are read piece by piece, with a progress bar if that takes long and stderr is a terminal.
 
     The table of a recording also has ``time`` in nanoseconds, if the recording has times; ``message``, the number of
     the message that the row stands for; and ``unexplained``, the number of recorded executions for which the row has no
@@ -65,61 +66,52 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
     """
     place = Path(expand_home(path))
     ignore = [ignore] if isinstance(ignore, str) else ignore
-    table = _read(place, ignore)
+    table = _read(place, ignore, _checked_id(instrument_id), partial_book=partial_book)
     is_replace = pc.equal(table["action"], "replace")
     for name in REPLACE_TERMS:
         table = table.append_column(name, is_replace)
     return table
 
 
-def _read(place: Path, ignore: Collection[str]) -> pa.Table:
+def _checked_id(instrument_id: object) -> int | None:
+    if instrument_id is None:
+        return None
+    if not isinstance(instrument_id, SupportsIndex) or not 0 <= index(instrument_id) <= MAX_INT64:
+        raise InputError(
+            f"instrument_id {instrument_id!r:.40} is not a whole number from 0; "
+            "without the argument, the error lists the numbers and symbols of a file with several"
+        )
+    return index(instrument_id)
+
+
+def _read(place: Path, ignore: Collection[str], instrument_id: int | None, *, partial_book: bool) -> pa.Table:
     if place.is_dir():
+        _require_no_choice(place, instrument_id)
         day = load_lobster(place, ignore)
-        return _table_of(day.workload, day.origins)
+        return recorded_table(day.workload, day.origins)
     if ".csv" in place.suffixes:
         place.stat()  # callers expect FileNotFoundError for a missing table
-    content = read_recording(place)
-    if is_flash(content):
-        flash = load_flash(place, content)
-        return _table_of(flash.workload, Origins(flash.sequences, array("q", [0]) * len(flash.sequences)))
-    text = TableText(place, decode_table(place, content))
-    del content  # a day's recording is large
-    if not text.mentions("cl_ord_id"):
-        if is_databento(text):
-            return _table_of(*load_databento(text))
-        if is_lobster_name(place):
-            day = load_lobster_files(find_pair(place))
-            return _table_of(day.workload, day.origins)
+    file = StreamedFile(place)
+    if is_dbn(file.head):
+        return recorded_table(*translate(DbnRecording(file, instrument_id), partial_book=partial_book))
+    if is_flash(file.head):
+        _require_no_choice(place, instrument_id)
+        flash = read_flash(file)
+        return recorded_table(flash.workload, Origins(flash.sequences, array("q", [0]) * len(flash.sequences)))
+    text = StreamedText(file)
+    has_orders = text.mentions("cl_ord_id")
+    if not has_orders and is_databento(text):
+        return recorded_table(*translate(CsvRecording(text, instrument_id), partial_book=partial_book))
+    _require_no_choice(place, instrument_id)
+    if not has_orders and is_lobster_name(place):
+        day = load_lobster_files(find_pair(place))
+        return recorded_table(day.workload, day.origins)
     return pa.table({name: _array(name, values) for name, values in read_orders(text, ignore).items()})
 
 
-def _table_of(workload: ReplayWorkload, origins: Origins) -> pa.Table:
-    places = workload.price_decimals
-    rows = [
-        (
-            _ACTIONS[CommandType(each.type)],
-            each.cl_ord_id or each.orig_cl_ord_id,
-            Side(each.side).name.lower() if each.side else None,
-            Decimal(each.price).scaleb(-places) if each.price else None,
-            each.quantity or None,
-            ("ioc" if each.time_in_force == TimeInForce.IOC else "gtc") if each.ord_type else None,
-        )
-        for each in unpack_commands(workload.commands)
-    ]
-    columns = zip(*rows, strict=True) if rows else [()] * len(COLUMNS)
-    types = (
-        pa.string(),
-        pa.uint64(),
-        pa.string(),
-        pa.decimal128(DIGITS, places),
-        pa.decimal128(DIGITS, 0),
-        pa.string(),
-    )
-    table = pa.table([pa.array(*each) for each in zip(columns, types, strict=True)], names=COLUMNS)
-    for name, values in zip(ORIGINS, (origins.times_ns, origins.messages, origins.unexplained), strict=True):
-        if len(values) == len(table):
-            table = table.append_column(name, pa.array(values, _TYPES[name]))
-    return table
+def _require_no_choice(place: Path, instrument_id: int | None) -> None:
+    if instrument_id is not None:
+        raise InputError(f"{place}: is not one of Databento's files, which alone have an instrument_id; omit it")
 
 
 def _array(name: str, values: list[Any]) -> pa.Array:

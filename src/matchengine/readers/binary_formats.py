@@ -1,27 +1,30 @@
-"""Recognizes the binary formats that users give in place of a CSV file, and says how to convert them."""
+"""Recognizes the binary formats that users give in place of a CSV file, and says what reads them."""
 
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from matchengine.errors import InputError
-from matchengine.util.user_files import read_bytes
+from matchengine.readers.files import StreamedFile
 
 #: The name of the format, and a version that is no character of a text.
 _DBN: Final = tuple(b"DBN" + bytes([version]) for version in range(1, 9))
-_PARQUET: Final = b"PAR1"
-#: A file that is refused in any case is not worth a long wait for better advice.
-_MAX_INSPECTED_BYTES: Final = 256 * 1024 * 1024
+#: The name of the format, and the type of the first field of a page or of the footer.
+_PARQUET: Final = b"PAR1\x15"
 
 
-def check_not_binary(path: Path, content: bytes) -> None:
-    """Raise InputError if the unpacked ``content`` is DBN or Parquet."""
-    if content.startswith(_DBN):
+def is_dbn(head: bytes) -> bool:
+    """Whether unpacked content begins as Databento's binary format."""
+    return head.startswith(_DBN)
+
+
+def check_not_binary(path: Path, head: bytes) -> None:
+    """Raise InputError if unpacked content begins as DBN or Parquet."""
+    if is_dbn(head):
         raise InputError(
-            f"{path}: is in Databento's binary format DBN; convert it to CSV with the package databento, as in "
-            f"databento.DBNStore.from_file({str(path)!r}).to_csv('mbo.csv'), and read that with data.order_flow"
+            f"{path}: is in Databento's binary format DBN, which only Python's data.order_flow({str(path)!r}) reads"
         )
-    if content.startswith(_PARQUET) and content.endswith(_PARQUET):
+    if head.startswith(_PARQUET):
         raise InputError(
             f"{path}: is a Parquet file; convert it to CSV, as in import pyarrow.csv, pyarrow.parquet; "
             f"pyarrow.csv.write_csv(pyarrow.parquet.read_table({str(path)!r}), 'table.csv')"
@@ -30,8 +33,8 @@ def check_not_binary(path: Path, content: bytes) -> None:
 
 def check_file_not_binary(path: Path) -> None:
     """As :func:`check_not_binary`, for a file that has not been read, and that may not exist."""
-    content = b""
-    with suppress(ValueError):
+    head = b""
+    with suppress(InputError):
         if path.is_file():
-            content = read_bytes(path, _MAX_INSPECTED_BYTES)
-    check_not_binary(path, content)
+            head = StreamedFile(path).head
+    check_not_binary(path, head)

@@ -1,18 +1,76 @@
 """Finds and reads the files that a user has named."""
 
+import io
 import re
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import cached_property
 from pathlib import Path
+from typing import Final
 
 from matchengine.errors import InputError
-from matchengine.util.user_files import read_bytes
+from matchengine.readers.slow_progress import progress_if_slow
+from matchengine.util.user_files import UnpackedFile, expand_home, read_bytes
+
+#: What is read at once.  It fits a processor's cache, also as text.
+PIECE_BYTES = 128 * 1024
+_HEAD_BYTES: Final = 64
+
+#: Gives so many bytes, or fewer at the end of the file; raises InputError.
+type Read = Callable[[int], bytes]
+
+
+class StreamedFile:
+    """A user's file of any size, which may be read several times.  Raises InputError."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        # A pipe gives its content only once.
+        self._content = None if Path(expand_home(path)).is_file() else read_recording(path)
+
+    @cached_property
+    def head(self) -> bytes:
+        """The first bytes of the unpacked content, which tell its format."""
+        with self.open(shows_progress=False) as read:
+            return read(_HEAD_BYTES)
+
+    @contextmanager
+    def open(self, *, shows_progress: bool = True) -> Iterator[Read]:
+        """The function that reads the unpacked content from its beginning."""
+        if self._content is not None:
+            yield io.BytesIO(self._content).read
+            return
+        with ExitStack() as stack:
+            with _as_input_error():
+                file = stack.enter_context(UnpackedFile(self.path))
+            show = stack.enter_context(progress_if_slow(f"Reading {self.path.name}"))
+
+            def read(size: int) -> bytes:
+                if shows_progress:
+                    show(file.position, file.packed_bytes)
+                with _as_input_error():
+                    return file.read(size)
+
+            yield read
+
+
+def pieces_of(read: Read) -> Iterator[bytes]:
+    """The rest of a file."""
+    return iter(lambda: read(PIECE_BYTES), b"")
+
+
+@contextmanager
+def _as_input_error() -> Iterator[None]:
+    try:
+        yield
+    except ValueError as error:
+        raise InputError(str(error)) from error
 
 
 def read_recording(path: Path, max_bytes: int | None = None) -> bytes:
     """The content of ``path``, unpacked; raises InputError."""
-    try:
+    with _as_input_error():
         return read_bytes(path, max_bytes)
-    except ValueError as error:
-        raise InputError(str(error)) from error
 
 
 def find_file(directory: Path, *patterns: str) -> Path | None:

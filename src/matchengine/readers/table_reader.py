@@ -18,6 +18,7 @@ from typing import Any, Final, Self, override
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_DECIMALS
+from matchengine.readers.table_cells import CellRows, NumberParser, ParsedCells
 from matchengine.readers.table_text import NUMBER, SEPARATORS, FirstRow, TableText
 from matchengine.util.column_names import column_key, leave_out
 
@@ -28,7 +29,6 @@ _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 #: Before the point, as in the largest number of 64 bits.
 _MAX_DIGITS: Final = 20
 _TOO_LONG: Final = f"has more than {_MAX_DIGITS} digits before the point or {MAX_DECIMALS} after it"
-_REMEMBERED: Final = 4096
 
 
 class TableReader(ABC):
@@ -43,12 +43,12 @@ class TableReader(ABC):
         self._text = text
         self._separator = first.separator
         self._skipped = skipped
-        self._rows = text.csv_reader(first.separator, skipped)
+        self._rows: CellRows | None = None
 
     @property
     def line(self) -> int:
         """The line of the latest row, from 1."""
-        return int(self._skipped + self._rows.line_num)
+        return self._rows.line() if self._rows else self._skipped
 
     def position(self, line: int) -> int:
         """The number that the user counts for a line, in ``UNIT``."""
@@ -68,27 +68,41 @@ class TableReader(ABC):
         ignore: Collection[str] = (),
         judge: Callable[[str, object, object], None] | None = None,
     ) -> Iterator[tuple[Any, ...]]:
-        """The values of each row, in the order of ``columns``.
+        """The values of each row, in the order of ``columns``; see :meth:`cells`."""
+        parsed = [ParsedCells(*column) for column in columns.items()]
+        with self.cells(columns, ignore, judge) as rows:
+            pick = itemgetter(*rows.places.values())
+            while cells := rows.next():
+                yield tuple(map(getitem, parsed, pick(cells), strict=False))
+
+    @contextlib.contextmanager
+    def cells(
+        self,
+        columns: Collection[str],
+        ignore: Collection[str] = (),
+        judge: Callable[[str, object, object], None] | None = None,
+    ) -> Iterator[CellRows]:
+        """The cells of each row.  A ValueError in the block becomes the error for the latest row.
 
         The cells of a column that a header lacks are empty.  Its other columns go to ``judge``, by default
         :func:`leave_out`, unless they are in ``ignore``.
         """
         places, unknown = self._places(columns, ignore)
-        width = max(len(self.first), max(places) + 1)
-        pick, parsed = itemgetter(*places), [_ParsedCells(*column) for column in columns.items()]
-        try:
-            for cells in self._rows:
-                if not "".join(cells).strip():
-                    continue
-                # Also if the surplus cells are empty: a comma within a number moves the cells behind it.
-                if len(cells) != width:
-                    raise ValueError(f"{len(cells)} cells instead of {width}")
-                for place in [place for place in unknown if cells[place].strip()] if unknown else ():
-                    (judge or leave_out)(unknown.pop(place), cells[place], self.path)
-                cells.append("")  # for the columns that the header lacks
-                yield tuple(map(getitem, parsed, pick(cells), strict=False))
-        except (ValueError, csv.Error) as error:
-            raise self.error(str(error)) from None
+        with self._text.csv_reader(self._separator, self._skipped, shows_progress=True) as reader:
+            self._rows = CellRows(
+                reader,
+                self._skipped,
+                max(len(self.first), max(places) + 1),
+                dict(zip(columns, places, strict=True)),
+                unknown,
+                lambda name, cell: (judge or leave_out)(name, cell, self.path),
+            )
+            try:
+                yield self._rows
+            except InputError:
+                raise
+            except (ValueError, csv.Error) as error:
+                raise self.error(str(error)) from None
 
     @abstractmethod
     def _places(self, columns: Collection[str], ignore: Collection[str]) -> tuple[list[int], dict[int, str]]:
@@ -120,20 +134,9 @@ class TableReader(ABC):
             raise ValueError(_TOO_LONG)
         return whole + point + fraction[:MAX_DECIMALS]
 
-    def integer(self, low: int, high: int, *, is_id: bool = False) -> CellParser:
+    def integer(self, low: int, high: int, *, is_id: bool = False) -> NumberParser:
         """The parser for a whole number from ``low`` to ``high``.  An id has to show all of its digits."""
-
-        def parse(text: str) -> int:
-            if text.isdigit() and text.isascii() and len(text) <= _MAX_DIGITS and low <= (number := int(text)) <= high:
-                return number
-            whole, _, fraction = self.decimal(text).partition(".")
-            if not low <= int(whole) <= high or fraction.strip("0"):
-                raise ValueError(f"is not an integer from {low} to {high}")
-            if is_id and int(Decimal(text.replace(",", ".")).as_tuple().exponent) > 0:
-                raise ValueError("may have been rounded; write all digits of an id")
-            return int(whole)
-
-        return parse
+        return integer(self.decimal, low, high, is_id=is_id)
 
 
 class TableWithoutHeader(TableReader):
@@ -166,14 +169,13 @@ class TableWithHeader(TableReader):
 
     def skip_subheaders(self) -> None:
         """Pass over the rows that pandas writes below the header for its further levels, such as Ticker,SPY,SPY."""
-        with contextlib.suppress(csv.Error):  # reading the rows reports it
-            rows = self._text.csv_reader(self._separator, self._skipped)
-            skipped = self._skipped
+        skipped = self._skipped
+        # Reading the rows reports the error.
+        with contextlib.suppress(csv.Error), self._text.csv_reader(self._separator, skipped) as rows:
             for cells in rows:
                 if not _is_subheader([cell.strip() for cell in cells]):
                     break
                 self._skipped = skipped + rows.line_num
-        self._rows = self._text.csv_reader(self._separator, self._skipped)
 
     def other_columns(self, read: Collection[str], pattern: re.Pattern[str]) -> list[str]:
         """The columns besides those that are ``read`` in whose :func:`column_key` the pattern is found."""
@@ -221,6 +223,22 @@ def _is_subheader(cells: list[str]) -> bool:
     return len(names) <= 1 and not any(map(str.isdigit, label)) and not any(map(NUMBER.fullmatch, names))
 
 
+def integer(decimal: Callable[[str], str], low: int, high: int, *, is_id: bool = False) -> NumberParser:
+    """As :meth:`TableReader.integer`.  ``decimal`` reads the numbers that are not just digits."""
+
+    def parse(text: str) -> int:
+        if text.isdigit() and text.isascii() and len(text) <= _MAX_DIGITS and low <= (number := int(text)) <= high:
+            return number
+        whole, _, fraction = decimal(text).partition(".")
+        if not low <= int(whole) <= high or fraction.strip("0"):
+            raise ValueError(f"is not an integer from {low} to {high}")
+        if is_id and int(Decimal(text.replace(",", ".")).as_tuple().exponent) > 0:
+            raise ValueError("may have been rounded; write all digits of an id")
+        return int(whole)
+
+    return NumberParser(parse, low, high)
+
+
 def one_of(*words: str) -> CellParser:
     """The parser for these words, in any letter case."""
 
@@ -236,20 +254,3 @@ def one_of(*words: str) -> CellParser:
 def optional(parse: CellParser) -> CellParser:
     """The parser that also takes an empty cell, as None."""
     return lambda text: parse(text) if text else None
-
-
-class _ParsedCells(dict[str, Any]):
-    """The values of a column's latest texts.  Most cells repeat an earlier one, so few of them are parsed."""
-
-    def __init__(self, name: str, parse: CellParser) -> None:
-        self._name = name
-        self._parse = parse
-
-    def __missing__(self, cell: str) -> Any:
-        if len(self) > _REMEMBERED:
-            self.clear()
-        try:
-            value = self[cell] = self._parse(cell.strip())
-        except ValueError as error:
-            raise ValueError(f"{self._name} {cell.strip()[:40]!r} {error}") from None
-        return value

@@ -1,29 +1,31 @@
 """The decoded text of a CSV file, and the search for the table in it.
 
-Rules of this file.  A file is decoded once, before anything is concluded from its text.  Titles may stand above the
-table; a row with a number in it is never a title.
+Rules of this file.  Nothing is concluded from bytes that have not been decoded.  The text of a file is never in memory
+as a whole.  Titles may stand above the table; a row with a number in it is never a title.
 """
 
 import contextlib
 import csv
 import io
 import re
-from collections.abc import Callable, Collection, Iterator
-from itertools import islice
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator
+from functools import cached_property
+from itertools import chain, islice
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Self
+from typing import Any, Final, NamedTuple, override
 
 from matchengine.errors import InputError
 from matchengine.readers.binary_formats import check_not_binary
-from matchengine.readers.files import read_recording
+from matchengine.readers.files import PIECE_BYTES, StreamedFile, pieces_of, read_recording
 from matchengine.util.column_names import column_key
-from matchengine.util.user_files import decode_text
+from matchengine.util.user_files import decode_pieces
 
 SEPARATORS: Final = ",;\t| "
 NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCII | re.IGNORECASE)
 _MAX_TITLE_ROWS: Final = 100
 #: Room for the titles and the header of a file.
 _HEAD_CHARACTERS: Final = 65_536
+_MAX_LINE_CHARACTERS: Final = 16 * 1024 * 1024
 
 
 class FirstRow(NamedTuple):
@@ -37,9 +39,16 @@ class FirstRow(NamedTuple):
 def decode_table(path: Path, content: bytes) -> str:
     """The text in the unpacked ``content`` of ``path``; raises InputError with the cause if it is no text."""
     check_not_binary(path, content)
+    return "".join(_decoded(path, [content]))
+
+
+def _decoded(path: Path, pieces: Iterable[bytes]) -> Iterator[str]:
     try:
-        # Files that were joined have a byte order mark each.
-        return decode_text(content).replace("\ufeff", "")
+        for text in decode_pieces(pieces):
+            # Files that were joined have a byte order mark each.
+            yield text.replace("\ufeff", "")
+    except InputError:
+        raise
     except ValueError as error:
         raise InputError(f"{path}: {error}") from error
 
@@ -49,35 +58,74 @@ class TableText:
 
     def __init__(self, path: Path, text: str) -> None:
         self.path = path
-        self._head = text[:_HEAD_CHARACTERS]
-        # A StringIO would take four bytes for each character.  Text that was JSON may have lone surrogates.
-        self._utf8 = text.encode(errors="replace")
+        self._text = text
 
-    @classmethod
-    def read(cls, path: Path, max_bytes: int | None = None) -> Self:
-        """Read, unpack and decode a file; raises InputError."""
-        return cls(path, decode_table(path, read_recording(path, max_bytes)))
+    @staticmethod
+    def read(path: Path, max_bytes: int | None = None) -> TableText:
+        """The text of a file, which may be of any size without ``max_bytes``; raises InputError, also later."""
+        if max_bytes is None:
+            return StreamedText(StreamedFile(path))
+        return TableText(path, decode_table(path, read_recording(path, max_bytes)))
+
+    def _pieces(self, *, shows_progress: bool) -> Generator[str]:  # noqa: ARG002 - only a file takes long
+        for start in range(0, len(self._text), PIECE_BYTES):
+            # Text that was JSON may have lone surrogates.
+            yield self._text[start : start + PIECE_BYTES].encode(errors="replace").decode()
+
+    @contextlib.contextmanager
+    def _blocks(self, *, shows_progress: bool = False) -> Iterator[Iterator[str]]:
+        """The text in blocks of whole lines."""
+        with contextlib.closing(self._pieces(shows_progress=shows_progress)) as pieces:
+            yield self._whole_lines(pieces)
+
+    def _whole_lines(self, pieces: Iterable[str]) -> Iterator[str]:
+        rest = ""
+        for piece in pieces:
+            text = rest + piece
+            # A line feed may follow a carriage return that ends the piece.
+            end = max(text.rfind("\n"), text.rfind("\r", 0, -1)) + 1
+            rest = text[end:]
+            if len(rest) > _MAX_LINE_CHARACTERS:
+                raise InputError(f"{self.path}: is no table: a line has more than {_MAX_LINE_CHARACTERS:,} characters")
+            yield text[:end]
+        yield rest
+
+    @cached_property
+    def _head_key(self) -> str:
+        head = ""
+        with self._blocks() as blocks:
+            for block in blocks:
+                head += block
+                if len(head) >= _HEAD_CHARACTERS:
+                    break
+        return column_key(head[:_HEAD_CHARACTERS])
 
     def mentions(self, column: str) -> bool:
         """Whether the beginning of the text has a column's name, in any spelling."""
-        return column_key(column) in column_key(self._head)
+        return column_key(column) in self._head_key
 
-    def csv_reader(self, separator: str, skipped: int = 0) -> Any:
+    @contextlib.contextmanager
+    def csv_reader(self, separator: str, skipped: int = 0, *, shows_progress: bool = False) -> Iterator[Any]:
         """The rows below the first ``skipped`` lines, without repetitions of those lines."""
-        text = io.TextIOWrapper(io.BytesIO(self._utf8), encoding="utf-8", newline="")
-        heading = {line.strip() for line in islice(text, skipped)} - {""}
-        # An empty line in the place of a repeated one keeps the count of lines.
-        lines = ("\n" if line.strip() in heading else line for line in text)
-        # Without ``strict``, a quote that is never closed would swallow the rows behind it.
-        return csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
+        with self._blocks() as blocks:
+            heading = {line.strip() for line in islice(_lines(blocks, ()), skipped)} - {""}
+        with self._blocks(shows_progress=shows_progress) as blocks:
+            lines = islice(_lines(blocks, heading), skipped, None)
+            # Without ``strict``, a quote that is never closed would swallow the rows behind it.
+            yield csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
 
     def decimal_marks(self, separator: str) -> set[str]:
         """The marks of those numbers that have only one reading, such as 12,5."""
         edge = re.escape(separator) + r'\r\n"'
         number = r"-?(\d+[{0}](\d\d?|\d{{4,}})|(0|\d{{4,}})[{0}]\d{{3}})"
-        return {
-            mark for mark in ".," if re.search(f"[{edge}] *{number.format(mark)} *([{edge}]|$)".encode(), self._utf8)
-        }
+        patterns = {mark: re.compile(f"[{edge}] *{number.format(mark)} *([{edge}]|$)", re.ASCII) for mark in ".,"}
+        found: set[str] = set()
+        with self._blocks() as blocks:
+            for block in blocks:
+                for mark in patterns.keys() - found:
+                    if mark in block and patterns[mark].search(f"\n{block}"):
+                        found.add(mark)
+        return found
 
     def find_header(self, names: Collection[str], separators: str) -> FirstRow:
         """The row, and the separator, with the most of these columns' names."""
@@ -94,14 +142,41 @@ class TableText:
 
     def _top_rows(self, separator: str) -> Iterator[FirstRow]:
         """The rows that are not empty, down to the first one with a number."""
-        rows = self.csv_reader(separator)
-        for _ in range(_MAX_TITLE_ROWS):
-            with contextlib.suppress(csv.Error):  # quotes do not fit a wrong separator
-                cells = [cell.strip() for cell in next(rows, ())]
-                if any(cells):
-                    yield FirstRow(separator, rows.line_num, cells)
-                if _count_numbers(cells):
-                    return
+        with self.csv_reader(separator) as rows:
+            for _ in range(_MAX_TITLE_ROWS):
+                with contextlib.suppress(csv.Error):  # quotes do not fit a wrong separator
+                    cells = [cell.strip() for cell in next(rows, ())]
+                    if any(cells):
+                        yield FirstRow(separator, rows.line_num, cells)
+                    if _count_numbers(cells):
+                        return
+
+
+class StreamedText(TableText):
+    """The text of a file, which is read anew for each use."""
+
+    def __init__(self, file: StreamedFile) -> None:
+        check_not_binary(file.path, file.head)
+        super().__init__(file.path, "")
+        self._file = file
+
+    @override
+    def _pieces(self, *, shows_progress: bool) -> Generator[str]:
+        with self._file.open(shows_progress=shows_progress) as read:
+            yield from _decoded(self.path, pieces_of(read))
+
+
+def _lines(blocks: Iterable[str], heading: Collection[str]) -> Iterator[str]:
+    """The lines of the blocks.  An empty line in the place of each line of the heading keeps their count."""
+
+    def lines_of(block: str) -> Iterable[str]:
+        # str.splitlines would also split at characters that are no line ends in CSV.
+        lines = io.StringIO(block, newline="")
+        if any(line in block for line in heading):
+            return ("\n" if line.strip() in heading else line for line in lines)
+        return lines
+
+    return chain.from_iterable(map(lines_of, blocks))
 
 
 def _count_numbers(cells: list[str]) -> int:

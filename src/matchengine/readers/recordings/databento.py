@@ -1,266 +1,294 @@
-"""Databento's order-by-order CSV files (the schema ``mbo``), translated into order entry.
+"""Databento's order-by-order data (the schema ``mbo``), translated into order entry.
 
-Rules of this file:
+Rules of this file, which ``databento.pxd`` lets Cython compile:
 
 * Only the actions A (add), C (cancel), M (modify) and R (clear) change the book, as in Databento's own books.
 * A snapshot begins with a clear, whether or not the file has an R there.
-* A fill (F) announces that the order's next C or M, in the same event, is an execution.
+* A fill (F) announces that the order's next C or M, in the same event, is an execution.  A fill has no side if the
+  other party is an implied order, or in an auction.  Only the former is a trade.
 * The commands never cross the book, because a matching book would invent trades.  An order that would cross is held
   back until the end of the first event after which it no longer does.  Its fills until then are not trades.
+* A recording that is known to lack rows is refused, unless the caller accepts a partial book.
 """
 
-import warnings
 from collections import Counter
-from collections.abc import Sequence
+from typing import Final
 
-from matchengine.exchange.types import Side
-from matchengine.readers.recordings.databento_rows import (
-    F_MAYBE_BAD_BOOK,
-    F_SNAPSHOT,
-    REQUIRED,
-    SIDES,
-    Row,
-    events_of,
-    is_packet_of_messages,
-    price_ticks,
-    read_rows,
-)
-from matchengine.readers.recordings.order_entry import KnownSide, OrderEntry, Part, rank_of
+from matchengine.readers.recordings.databento_rows import Recording, Row
+from matchengine.readers.recordings.known_orders import KnownSide, Order
+from matchengine.readers.recordings.order_entry import OrderEntry
 from matchengine.readers.recordings.workload import Origins, ReplayWorkload
-from matchengine.readers.table_reader import TableReader, TableWithHeader
-from matchengine.readers.table_text import TableText
+from matchengine.readers.slow_progress import progress_if_slow
+
+_EVENTS_IN_A_STEP: Final = 16_384
+_ACCEPT: Final = "or pass partial_book=True to accept a partial book"
 
 
-def is_databento(text: TableText) -> bool:
-    """Whether a file begins as one of Databento's CSV files, of any schema."""
-    return text.mentions("ts_event")
-
-
-def load_databento(text: TableText) -> tuple[ReplayWorkload, Origins]:
-    """Read a recording; raises InputError, and warns once of an incomplete recording."""
-    path = text.path
-    table = TableWithHeader.find(text, REQUIRED)
-    rows = read_rows(table)
-    decimals, ticks = price_ticks(path, {row.price for row in rows if row.has_order})
-    translator = _Translator(table, ticks)
-    for event in events_of(rows):
-        translator.translate(event)
-    if omissions := _omissions(rows, translator.first_unknown):
-        warnings.warn(f"{path}: the recording is incomplete, so its books may be wrong: {omissions}", stacklevel=1)
-    return ReplayWorkload("DATABENTO", decimals, b"".join(translator.entry.commands)), translator.entry.origins
-
-
-def _omissions(rows: Sequence[Row], first_unknown: Row | None) -> str:
-    """The first signs that rows are missing, or ``""``."""
-    gap = next((row for row in rows if row.flags & F_MAYBE_BAD_BOOK), None)
-    signs = []
-    # After a gap, an unknown order says nothing about the beginning of the file.
-    if first_unknown and (gap is None or first_unknown.line < gap.line):
-        signs.append(
-            f"line {first_unknown.line} changes order {first_unknown.order_id}, which the file has not added; "
-            "request the data from midnight UTC, so that it begins with the whole book"
-        )
-    if gap:
-        signs.append(f"line {gap.line} has Databento's flag for a gap in the feed, F_MAYBE_BAD_BOOK")
-    return "; ".join(signs)
+def translate(recording: Recording, *, partial_book: bool) -> tuple[ReplayWorkload, Origins]:
+    """The commands of a recording, whose rows are used up; raises InputError."""
+    translator = _Translator(recording, partial_book=partial_book)
+    total = len(recording.rows)
+    with progress_if_slow(f"Translating {recording.path.name}") as show:
+        while recording.rows:
+            show(total - len(recording.rows), total)
+            translator.advance(_EVENTS_IN_A_STEP)
+    commands, origins = translator.entry.finish()
+    return ReplayWorkload("DATABENTO", recording.decimals, commands), origins
 
 
 class _Translator:
-    def __init__(self, table: TableReader, ticks: dict[str, int]) -> None:
+    def __init__(self, recording: Recording, *, partial_book: bool) -> None:
         self.entry = OrderEntry()
-        #: The first row that cancels or modifies an order which is not open.
-        self.first_unknown: Row | None = None
-        self._table = table
-        self._ticks = ticks
+        self._recording = recording
+        self._must_be_whole = not partial_book
         #: The open orders that the commands have not entered, because they would cross.
-        self._held = {side: KnownSide(side) for side in self.entry.sides}
-        #: The side and the rank of each open order.  The side is one of ``_held`` or of ``entry``.
-        self._places: dict[int, tuple[KnownSide, int]] = {}
+        self._held_asks = KnownSide(is_buy=False)
+        self._held_bids = KnownSide(is_buy=True)
+        #: The open orders, whether entered or held.
+        self._orders: dict[int, Order] = {}
         #: By order, the fills of the present event that have not changed the book yet.
-        self._announced: dict[int, list[Part]] = {}
+        self._announced: dict[int, list[Row]] = {}
+        #: Whether the book was crossed before the present event, which only an auction allows.
+        self._is_auction = False
         #: The executions of the present event that have not become trades.
         self._unexplained = 0
 
-    def translate(self, event: Sequence[Row]) -> None:
-        """Add the commands of an event."""
+    def advance(self, events: int) -> None:
+        """Add the commands of so many events, or of all that are left."""
+        for _ in range(events):
+            if event := self._recording.next_event():
+                self._translate(event)
+            else:
+                return
+
+    def _translate(self, event: list[Row]) -> None:
         last = event[-1]
         self.entry.time_ns = last.time_ns
-        if event[0].flags & F_SNAPSHOT:
-            self.entry.message = last.sequence
+        self.entry.message = last.sequence
+        if last.is_snapshot():
             self._clear()
-        has_own_books = is_packet_of_messages(event)
+        self._is_auction = self._holds_orders()
+        has_own_books = _is_packet_of_messages(event)
         for row in event if has_own_books else self._in_matching_order(event):
-            if self._held[Side.BUY].ranks or self._held[Side.SELL].ranks:
+            if self._holds_orders():
                 has_own_books = False
             self.entry.message = row.sequence if has_own_books else last.sequence
             self._take(row)
-        self._drop_announced()
-        self._release()
+        if self._announced:
+            self._drop_announced()
+        if self._holds_orders():
+            self._release(self._held_asks, self.entry.asks)
+            self._release(self._held_bids, self.entry.bids)
         if self._unexplained:
             self.entry.count_unexplained(self._unexplained)
             self._unexplained = 0
 
-    def _in_matching_order(self, event: Sequence[Row]) -> Sequence[Row]:
+    def _in_matching_order(self, event: list[Row]) -> list[Row]:
         """The rows in an order in which price-time matching can explain their fills.
 
         An event may list its fills in any order, and may cancel an order ahead of them only afterwards.
         """
-        fills = [row for row in event if row.action == "F" and row.has_order]
-        if not fills or any(row.action == "R" for row in event):
+        fills = [row for row in event if self._is_execution(row)]
+        if not fills or "R" in [row.action for row in event]:
             return event
-        if len({row.side for row in fills}) > 1:
+        if len({self._side_of(row) for row in fills} - {"N"}) > 1:
             # The incoming order's own fill is only the other side of an execution.
             incoming_sides = {row.side for row in event if row.action == "T"}
             if len(incoming_sides) == 1:
-                event = [row for row in event if row.action != "F" or row.side not in incoming_sides]
+                event = [row for row in event if row.action != "F" or self._side_of(row) not in incoming_sides]
         filled = {row.order_id for row in event if row.action == "F"}
-        changes = Counter(row.order_id for row in event if row.action in "ACM")
-
-        def is_only_change(row: Row) -> bool:
-            return row.action in "CM" and changes[row.order_id] == 1 and row.order_id in self._places
-
-        cancels = [row for row in event if is_only_change(row) and row.action == "C" and row.order_id not in filled]
-        executions = [row for row in event if is_only_change(row) and row.order_id in filled]
-        moved = {row.order_id for row in (*cancels, *executions)}
+        changes = Counter([row.order_id for row in event if row.action in "ACM"])
+        only_changes = [
+            row for row in event if row.action in "CM" and changes[row.order_id] == 1 and row.order_id in self._orders
+        ]
+        cancels = [row for row in only_changes if row.action == "C" and row.order_id not in filled]
+        executions = [row for row in only_changes if row.order_id in filled]
+        moved = {row.order_id for row in cancels + executions}
         announcements = [row for row in event if row.action == "F" and row.order_id in moved]
         others = [row for row in event if row.order_id not in moved]
         return [*announcements, *cancels, *sorted(executions, key=self._priority), *others]
 
     def _priority(self, row: Row) -> tuple[int, int]:
-        known, rank = self._places[row.order_id]
-        return rank, [*known.queues[rank]].index(row.order_id)
+        order = self._orders[row.order_id]
+        return order.level.rank, order.turn
+
+    def _is_execution(self, row: Row) -> bool:
+        """Whether a row is a fill that an incoming order has caused, also an implied one."""
+        return row.action == "F" and row.quantity > 0 and not (row.side == "N" and self._is_auction)
+
+    def _side_of(self, fill: Row) -> str:
+        """The side that a fill names, or else that of its open order."""
+        order = self._orders.get(fill.order_id)
+        if order is None or fill.side != "N" or self._is_auction:
+            return fill.side
+        return "B" if order.known.is_buy else "A"
+
+    # --- rows ------------------------------------------------------------------------------
 
     def _take(self, row: Row) -> None:
-        if row.has_order:
-            self._take_order(row)
+        if self._must_be_whole and row.follows_gap():
+            raise self._recording.error(
+                f"flags {row.flags} have F_MAYBE_BAD_BOOK, Databento's mark of a gap in the feed, so the books would "
+                f"be wrong; request a day without a gap, {_ACCEPT}",
+                row.position,
+            )
+        if row.action in "ACM":
+            self._change(row)
         elif row.action == "R":
             self._clear()
-        elif row.action == "F" and row.order_id in self._places:
-            # The fills of an auction have no side, and no incoming order causes them.
+        elif self._is_execution(row):
+            self._announced.setdefault(row.order_id, []).append(row)
+        elif row.action == "F" and row.order_id in self._orders:
             self._unexplained += 1
 
     def _clear(self) -> None:
         self._drop_announced()
-        self._places.clear()
-        for held in self._held.values():
-            held.clear()
+        self._orders.clear()
+        self._held_asks.levels.clear()
+        self._held_bids.levels.clear()
         self.entry.clear()
 
-    def _take_order(self, row: Row) -> None:
-        known = self.entry.sides[SIDES[row.side]]
-        part = Part(rank_of(known.side, self._ticks[row.price]), row.order_id, row.size)
-        is_open = row.order_id in self._places
-        if row.action in "CM" and not is_open:
-            self.first_unknown = self.first_unknown or row
-        if row.action == "F":
-            self._announced.setdefault(row.order_id, []).append(part)
-        elif row.action == "A":
-            if is_open:
-                raise self._table.error(f"order {row.order_id} is added, but is open already", row.line)
-            # Some exchanges report the fills of an incoming order too, before its rest is added.
-            self._announced.pop(row.order_id, None)
-            self._set(known, part)
-        elif row.action == "C":
-            self._cancel(known, part)
+    def _change(self, row: Row) -> None:
+        known = self.entry.bids if row.side == "B" else self.entry.asks
+        order = self._orders.get(row.order_id)
+        # Some exchanges report the fills of an incoming order too, before its rest is added.  Those are dropped here.
+        fills = self._announced.pop(row.order_id, None) if self._announced else None
+        if row.action == "A":
+            if order is not None:
+                raise self._recording.error(f"order {row.order_id} is added, but is open already", row.position)
+            self._add(known, row.order_id, known.rank_of(row.price), row.quantity)
+            return
+        if order is None and self._must_be_whole:
+            raise self._recording.error(
+                f"action {row.action} changes order {row.order_id}, which the file has not added, so the books would "
+                f"lack orders; request the data from midnight UTC, so that it begins with the whole book, {_ACCEPT}",
+                row.position,
+            )
+        if row.action == "C":
+            self._cancel(known, row, order, fills)
         else:
-            self._modify(known, part)
+            self._modify(known, row, order, fills)
 
-    def _cancel(self, known: KnownSide, part: Part) -> None:
-        if part.order_id not in self._places and part.order_id in self._announced:
+    def _cancel(self, known: KnownSide, row: Row, order: Order | None, fills: list[Row] | None) -> None:
+        if order is None and fills:
             # The order is older than the file, and only its execution matters.
-            self._set(known, part)
-        if part.order_id in self._places:
-            known, order = self._open(part.order_id)
-            left = max(order.quantity - part.quantity, 0)
-            self._execute(order.order_id, order.quantity - left)
-            self._set(self.entry.sides[known.side], order._replace(quantity=left))
+            order = self._add(known, row.order_id, known.rank_of(row.price), row.quantity)
+        if order is None:
+            return
+        left = max(order.quantity - row.quantity, 0)
+        if fills:
+            self._execute(order, fills, order.quantity - left)
+        if order.quantity > left:
+            self._withdraw(order, order.quantity - left)
 
-    def _modify(self, known: KnownSide, order: Part) -> None:
-        filled = sum(fill.quantity for fill in self._announced.get(order.order_id, ()))
-        if order.order_id not in self._places:
-            self._set(known, order._replace(quantity=order.quantity + filled))
-        self._execute(order.order_id, filled)
-        self._set(known, order)
+    def _modify(self, known: KnownSide, row: Row, order: Order | None, fills: list[Row] | None) -> None:
+        """Bring an order to the row's side, price and quantity.  Only a smaller quantity keeps its place."""
+        rank = known.rank_of(row.price)
+        if fills:
+            filled = 0
+            for fill in fills:
+                filled += fill.quantity
+            order = order or self._add(known, row.order_id, rank, row.quantity + filled)
+            assert order is not None
+            self._execute(order, fills, filled)
+        if order is not None and order.quantity:
+            # The sign of a rank tells the side.
+            if order.level.rank == rank and row.quantity <= order.quantity:
+                if row.quantity < order.quantity:
+                    self._withdraw(order, order.quantity - row.quantity)
+                return
+            if order.known is known and row.quantity and not self._must_wait(known, rank):
+                self._orders[row.order_id] = self.entry.move(order, rank, row.quantity)
+                return
+            self._withdraw(order, order.quantity)
+        self._add(known, row.order_id, rank, row.quantity)
 
-    def _execute(self, order_id: int, max_quantity: int) -> None:
+    def _execute(self, order: Order, fills: list[Row], max_quantity: int) -> None:
         """Take the announced fills off an order, as trades where the matching explains them."""
-        for fill in self._announced.pop(order_id, ()):
-            if order_id not in self._places or not max_quantity:
-                self._unexplained += 1
-                continue
-            known, order = self._open(order_id)
+        for fill in fills:
             quantity = min(fill.quantity, order.quantity, max_quantity)
             max_quantity -= quantity
-            may_trade = quantity == fill.quantity and not self._is_held(known)
-            if not (may_trade and self.entry.execute(known, [fill])):
-                self._withdraw(known, order._replace(quantity=quantity))
-                self._unexplained += 1
-            if quantity == order.quantity:
-                del self._places[order_id]
+            may_trade = quantity == fill.quantity and not self._is_held(order) and self._is_on_side(fill, order)
+            if may_trade and self.entry.execute(order.known, [fill]):
+                self._forget_if_closed(order)
+                continue
+            self._unexplained += 1
+            if quantity:
+                self._withdraw(order, quantity)
+
+    def _is_on_side(self, fill: Row, order: Order) -> bool:
+        return fill.side == "N" or (fill.side == "B") == order.known.is_buy
 
     def _drop_announced(self) -> None:
         """End the wait of fills that no C or M has followed.  Those of orders outside the book are hidden trades."""
         for order_id, fills in self._announced.items():
-            if order_id in self._places:
+            if order_id in self._orders:
                 self._unexplained += len(fills)
         self._announced.clear()
 
-    def _set(self, known: KnownSide, order: Part) -> None:
-        """Bring an order to this side, price and quantity.  Only a smaller quantity keeps its place in the queue."""
-        if order.order_id in self._places:
-            old_side, old = self._open(order.order_id)
-            is_same_level = old_side.side is known.side and order.rank == old.rank
-            if is_same_level and 0 < order.quantity <= old.quantity:
-                if order.quantity < old.quantity:
-                    self._withdraw(old_side, old._replace(quantity=old.quantity - order.quantity))
-                return
-            if old_side is known and order.quantity and not self._must_wait(known.side, order.rank):
-                self.entry.move(known, old, order)
-                self._places[order.order_id] = (known, order.rank)
-                return
-            self._remove(order.order_id)
-        if order.quantity:
-            self._add(known, order)
+    # --- orders ----------------------------------------------------------------------------
 
-    def _add(self, known: KnownSide, order: Part) -> None:
-        if self._must_wait(known.side, order.rank):
-            known = self._held[known.side]
-            known.add(*order)
+    def _add(self, known: KnownSide, order_id: int, rank: int, quantity: int) -> Order | None:
+        """Enter or hold an order, unless it has no quantity."""
+        if not quantity:
+            return None
+        if self._must_wait(known, rank):
+            order = self._held_of(known).add(order_id, rank, quantity)
         else:
-            self.entry.submit(known, order)
-        self._places[order.order_id] = (known, order.rank)
+            order = self.entry.submit(known, order_id, rank, quantity)
+        self._orders[order_id] = order
+        return order
 
-    def _must_wait(self, side: Side, rank: int) -> bool:
+    def _withdraw(self, order: Order, quantity: int) -> None:
+        if self._is_held(order):
+            order.known.take(order, quantity)
+        else:
+            self.entry.withdraw(order, quantity)
+        self._forget_if_closed(order)
+
+    def _forget_if_closed(self, order: Order) -> None:
+        if not order.quantity:
+            del self._orders[order.order_id]
+
+    def _must_wait(self, known: KnownSide, rank: int) -> bool:
         # An order must not pass the held orders in the queue of its price.
-        return rank in self._held[side].queues or self._would_cross(side, rank)
+        return self._held_of(known).level_at(rank) is not None or self._would_cross(known, rank)
 
-    def _would_cross(self, side: Side, rank: int) -> bool:
-        opposite = self.entry.sides[Side.BUY if side is Side.SELL else Side.SELL].ranks
-        return bool(opposite) and -rank >= opposite[0]
+    def _would_cross(self, known: KnownSide, rank: int) -> bool:
+        opposite = self.entry.asks if known.is_buy else self.entry.bids
+        best = opposite.best()
+        return best is not None and -rank >= best.rank
 
-    def _release(self) -> None:
+    def _release(self, held: KnownSide, known: KnownSide) -> None:
         """Enter the held orders that no longer cross."""
-        for side, held in self._held.items():
-            while held.ranks and not self._would_cross(side, held.ranks[-1]):
-                rank = held.ranks[-1]
-                for order_id, quantity in [*held.queues[rank].items()]:
-                    held.take(rank, order_id, quantity)
-                    self.entry.submit(self.entry.sides[side], Part(rank, order_id, quantity))
-                    self._places[order_id] = (self.entry.sides[side], rank)
+        while held.levels:
+            level = held.levels[-1]
+            if self._would_cross(known, level.rank):
+                return
+            while (order := level.first) is not None:
+                self._orders[order.order_id] = self.entry.submit(known, order.order_id, level.rank, order.quantity)
+                held.take(order, order.quantity)
 
-    def _is_held(self, known: KnownSide) -> bool:
-        return known is self._held[known.side]
+    def _held_of(self, known: KnownSide) -> KnownSide:
+        return self._held_bids if known.is_buy else self._held_asks
 
-    def _withdraw(self, known: KnownSide, part: Part) -> None:
-        if self._is_held(known):
-            known.take(*part)
-        else:
-            self.entry.withdraw(known, part)
+    def _is_held(self, order: Order) -> bool:
+        return order.known is self._held_of(order.known)
 
-    def _remove(self, order_id: int) -> None:
-        self._withdraw(*self._open(order_id))
-        del self._places[order_id]
+    def _holds_orders(self) -> bool:
+        return len(self._held_asks.levels) + len(self._held_bids.levels) > 0
 
-    def _open(self, order_id: int) -> tuple[KnownSide, Part]:
-        known, rank = self._places[order_id]
-        return known, Part(rank, order_id, known.quantity(rank, order_id))
+
+def _is_packet_of_messages(event: list[Row]) -> bool:
+    """Whether an event is one packet, whose messages the exchange has numbered one by one, as Nasdaq does.
+
+    Databento's schema ``mbp-10`` has a book for each of these numbers.
+    """
+    previous = event[0]
+    if previous.is_snapshot():
+        return False
+    for row in event:
+        if row.time_ns != previous.time_ns or row.sequence < previous.sequence:
+            return False
+        previous = row
+    return True

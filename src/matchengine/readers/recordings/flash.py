@@ -4,6 +4,7 @@ A recording is a 16-byte header and 40-byte records.  A modify cancels and re-in
 place in the queue, and the quantity of the modify is what remains open.
 """
 
+import io
 from array import array
 from pathlib import Path
 from struct import Struct
@@ -17,7 +18,7 @@ from matchengine.exchange.types import (
     Side,
 )
 from matchengine.readers.binary_formats import check_not_binary
-from matchengine.readers.files import read_recording
+from matchengine.readers.files import StreamedFile
 from matchengine.readers.recordings.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
 
 MAGIC: Final = 0x4D4542575F303031
@@ -30,6 +31,7 @@ _NEW: Final = 0
 CANCEL: Final = 1
 _MODIFY: Final = 2
 _SIDES: Final = (Side.BUY, Side.SELL)
+_RECORDS_IN_A_READ: Final = 4096
 
 
 class FlashRecording(msgspec.Struct, frozen=True):
@@ -40,40 +42,50 @@ class FlashRecording(msgspec.Struct, frozen=True):
     types: bytes
 
 
-def is_flash(content: bytes) -> bool:
+def is_flash(head: bytes) -> bool:
     """Whether a file begins as a recording of this format."""
-    return int.from_bytes(content[:8], "little") == MAGIC
+    return int.from_bytes(head[:8], "little") == MAGIC
 
 
-def load_flash(path: Path, content: bytes | None = None) -> FlashRecording:
-    """Read ``path``, unless its ``content`` is given; raises InputError for a malformed file."""
-    content = read_recording(path) if content is None else content
-    check_not_binary(path, content)
-    _check_header(path, content)
-    sequences, commands = array("Q"), []
+def load_flash(path: Path) -> FlashRecording:
+    """Read ``path``; raises InputError for a malformed file."""
+    return read_flash(StreamedFile(path))
+
+
+def read_flash(file: StreamedFile) -> FlashRecording:
+    """As :func:`load_flash`."""
+    check_not_binary(file.path, file.head)
+    sequences = array("Q")
+    types = bytearray()
+    commands = io.BytesIO()
     previous = -1
-    for index, record in enumerate(RECORD.iter_unpack(memoryview(content)[HEADER.size :])):
-        problem = _problem(record, previous)
-        if problem:
-            raise InputError(f"{path}: offset {HEADER.size + index * RECORD.size}: {problem}")
-        previous = record[5]
-        sequences.append(previous)
-        commands.append(_command(record))
-    types = content[HEADER.size :: RECORD.size]
-    return FlashRecording(ReplayWorkload("FLASH", 0, b"".join(commands)), sequences, types)
+    with file.open() as read:
+        count = _count_in_header(file.path, read(HEADER.size))
+        size = HEADER.size
+        while piece := read(_RECORDS_IN_A_READ * RECORD.size):
+            size += len(piece)
+            wanted = min(len(piece) // RECORD.size, count - len(types))
+            for record in RECORD.iter_unpack(piece[: wanted * RECORD.size]):
+                if problem := _problem(record, previous):
+                    raise InputError(f"{file.path}: offset {HEADER.size + len(types) * RECORD.size}: {problem}")
+                previous = record[5]
+                sequences.append(previous)
+                types.append(record[0])
+                commands.write(_command(record))
+    if size != (expected := HEADER.size + count * RECORD.size):
+        raise InputError(f"{file.path}: offset 12: count {count} asks for {expected} bytes; the file holds {size}")
+    return FlashRecording(ReplayWorkload("FLASH", 0, commands.getvalue()), sequences, bytes(types))
 
 
-def _check_header(path: Path, content: bytes) -> None:
-    if len(content) < HEADER.size:
-        raise InputError(f"{path}: {len(content)} bytes are too few for the header of {HEADER.size}")
-    magic, version, count = HEADER.unpack_from(content)
+def _count_in_header(path: Path, header: bytes) -> int:
+    if len(header) < HEADER.size:
+        raise InputError(f"{path}: {len(header)} bytes are too few for the header of {HEADER.size}")
+    magic, version, count = HEADER.unpack(header)
     if magic != MAGIC:
         raise InputError(f"{path}: offset 0: magic {magic:#018x} is not {MAGIC:#018x}; a table needs --format csv")
     if version != VERSION:
         raise InputError(f"{path}: offset 8: version {version} is not {VERSION}")
-    size = HEADER.size + count * RECORD.size
-    if len(content) != size:
-        raise InputError(f"{path}: offset 12: count {count} asks for {size} bytes; the file holds {len(content)}")
+    return int(count)
 
 
 _Record = tuple[int, ...]

@@ -2,152 +2,183 @@
 
 A feed does not have the incoming order of an execution.  Rule of this file: executions become one immediate-or-cancel
 order if they follow price-time priority among the known orders, and otherwise reductions and cancels.
+``order_entry.pxd`` lets Cython compile it.
 """
 
-from bisect import bisect_left, insort
-from collections.abc import Sequence
-from typing import Final, NamedTuple
+import io
+from array import array
+from collections.abc import Callable, Sequence
+from typing import Final
 
 from matchengine.exchange.types import Side
-from matchengine.readers.recordings.workload import Origins, cancel, clear, new_order, reduce, reenter
+from matchengine.readers.recordings import workload
+from matchengine.readers.recordings.known_orders import KnownSide, Order
 
 #: Above the ids of all exchanges; higher ids are free for orders that a translation adds.
 MAX_ORDER_ID: Final = 2**62
 #: Shares in one order; the sum of many orders still fits 64 bits.
 MAX_SIZE: Final = 2**32
-
-#: (rank, quantity) of each visible price level, the best first.
-type BookLevels = list[tuple[int, int]]
+_BUFFERED_NUMBERS: Final = 4096
 
 
-class Part(NamedTuple):
-    """A quantity of one resting order."""
+def _kind(command: bytes) -> tuple[int, int]:
+    """The first two of a command's six numbers of 64 bits.  The others are its two ids, its price and its quantity."""
+    numbers = array("q", command)
+    return numbers[0], numbers[1]
 
-    rank: int
+
+_BUY: Final = _kind(workload.new_order(0, Side.BUY, 1, 1, ioc=False))
+_SELL: Final = _kind(workload.new_order(0, Side.SELL, 1, 1, ioc=False))
+_BUY_AT_ONCE: Final = _kind(workload.new_order(0, Side.BUY, 1, 1, ioc=True))
+_SELL_AT_ONCE: Final = _kind(workload.new_order(0, Side.SELL, 1, 1, ioc=True))
+_CANCEL: Final = _kind(workload.cancel(0))
+_REDUCE: Final = _kind(workload.reduce(0, 1))
+_REENTER: Final = _kind(workload.reenter(0, 1, 1))
+_CLEAR: Final = _kind(workload.clear())
+
+
+class Part:
+    """What a row of a recording says about one order."""
+
+    __slots__ = ("order_id", "price", "quantity")
+
     order_id: int
+    price: int
     quantity: int
 
 
-def rank_of(side: Side, price: int) -> int:
-    """The price, negated for bids, so that lower is better on both sides."""
-    return price if side is Side.SELL else -price
+class NumberWriter:
+    """Passes the bytes of signed numbers of 64 bits to ``write``, many at a time."""
 
+    def __init__(self, write: Callable[[memoryview], object]) -> None:
+        self._write = write
+        self._bytes = memoryview(bytearray(8 * _BUFFERED_NUMBERS))
+        self._numbers = self._bytes.cast("q")
+        self._count = 0
 
-class KnownSide:
-    """The known orders of one side: for each rank a queue of quantities by order id."""
+    def add(self, number: int) -> None:
+        """Append a number."""
+        self._numbers[self._count] = number
+        self._count += 1
+        if self._count == _BUFFERED_NUMBERS:
+            self.flush()
 
-    def __init__(self, side: Side) -> None:
-        self.side = side
-        self.ranks: list[int] = []
-        self.queues: dict[int, dict[int, int]] = {}
-        self.totals: dict[int, int] = {}
-
-    def add(self, rank: int, order_id: int, quantity: int) -> None:
-        """Put an order at the end of its queue."""
-        if rank not in self.queues:
-            insort(self.ranks, rank)
-            self.queues[rank], self.totals[rank] = {}, 0
-        self.queues[rank][order_id] = quantity
-        self.totals[rank] += quantity
-
-    def take(self, rank: int, order_id: int, quantity: int) -> bool:
-        """Subtract ``quantity`` from an order; returns whether the order is still open."""
-        queue = self.queues[rank]
-        taken = min(quantity, queue[order_id])
-        queue[order_id] -= taken
-        self.totals[rank] -= taken
-        if queue[order_id]:
-            return True
-        del queue[order_id]
-        if not queue:
-            del self.queues[rank], self.totals[rank], self.ranks[bisect_left(self.ranks, rank)]
-        return False
-
-    def clear(self) -> None:
-        """Forget all orders."""
-        self.ranks.clear()
-        self.queues.clear()
-        self.totals.clear()
-
-    def quantity(self, rank: int, order_id: int) -> int:
-        """The open quantity of an order; 0 if it is not known at this rank."""
-        return self.queues.get(rank, {}).get(order_id, 0)
-
-    def top(self, levels: int) -> BookLevels:
-        """The best price levels."""
-        return [(rank, self.totals[rank]) for rank in self.ranks[:levels]]
-
-    def fills(self, quantity: int) -> list[Part]:
-        """The fills of an incoming order, by price and time."""
-        found: list[Part] = []
-        for rank in self.ranks:
-            for order_id, resting in self.queues[rank].items():
-                if not quantity:
-                    return found
-                part = min(resting, quantity)
-                found.append(Part(rank, order_id, part))
-                quantity -= part
-        return found
+    def flush(self) -> None:
+        """Write what has been added."""
+        self._write(self._bytes[: 8 * self._count])
+        self._count = 0
 
 
 class OrderEntry:
-    """The commands so far, and the orders that they leave open.
+    """The ``count`` commands so far, and the ``asks`` and ``bids`` that they leave open.
 
     Each command stands for the recording's ``message`` at ``time_ns``, which the caller keeps up to date.
     """
 
     def __init__(self) -> None:
-        self.sides = {side: KnownSide(side) for side in (Side.SELL, Side.BUY)}
-        self.commands: list[bytes] = []
-        self.origins = Origins()
+        self.asks = KnownSide(is_buy=False)
+        self.bids = KnownSide(is_buy=True)
+        self.count = 0
         self.message = 0
         self.time_ns = 0
+        self._latest_ns = 0
         self._last_id = MAX_ORDER_ID + 1
+        self._is_cleared = False
+        self._packed = io.BytesIO()
+        self._origins = workload.Origins()
+        self._commands = NumberWriter(self._packed.write)
+        self._messages = NumberWriter(self._origins.messages.frombytes)
+        self._times = NumberWriter(self._origins.times_ns.frombytes)
+        #: By the position of a command.
+        self._unexplained: dict[int, int] = {}
 
     def new_id(self) -> int:
         """An id that no recorded order has."""
         self._last_id += 1
         return self._last_id
 
-    def submit(self, known: KnownSide, order: Part) -> None:
+    def submit(self, known: KnownSide, order_id: int, rank: int, quantity: int) -> Order:
         """Add a resting order."""
-        known.add(*order)
-        self._emit(new_order(order.order_id, known.side, abs(order.rank), order.quantity, ioc=False))
+        self._emit(_BUY if known.is_buy else _SELL, order_id + 1, 0, rank, quantity)
+        return known.add(order_id, rank, quantity)
 
-    def withdraw(self, known: KnownSide, part: Part) -> None:
-        """Reduce or cancel a known order."""
-        is_open = known.take(*part)
-        self._emit(reduce(part.order_id, part.quantity) if is_open else cancel(part.order_id))
+    def withdraw(self, order: Order, quantity: int) -> None:
+        """Reduce or cancel an open order."""
+        order.known.take(order, quantity)
+        if order.quantity:
+            self._emit(_REDUCE, 0, order.order_id + 1, 0, quantity)
+        else:
+            self._emit(_CANCEL, 0, order.order_id + 1, 0, 0)
 
-    def move(self, known: KnownSide, old: Part, new: Part) -> None:
-        """Give a known order another price or quantity, at the end of the queue."""
-        known.take(*old)
-        known.add(*new)
-        self._emit(reenter(new.order_id, abs(new.rank), new.quantity))
+    def move(self, order: Order, rank: int, quantity: int) -> Order:
+        """Give an open order another price or quantity, at the end of the queue, and return its successor."""
+        order.known.take(order, order.quantity)
+        self._emit(_REENTER, 0, order.order_id + 1, rank, quantity)
+        return order.known.add(order.order_id, rank, quantity)
 
-    def execute(self, known: KnownSide, fills: Sequence[Part]) -> int | None:
-        """Send the incoming order that causes ``fills`` and return its id, or return None if no order can."""
-        quantity = sum(fill.quantity for fill in fills)
-        if known.fills(quantity) != [*fills]:
-            return None
+    def execute(self, known: KnownSide, fills: Sequence[Part]) -> int:
+        """Send the incoming order that causes ``fills`` and return its id, or return 0 if no order can."""
+        if not _follow_priority(known, fills):
+            return 0
+        quantity = 0
+        limit = 0
         for fill in fills:
-            known.take(*fill)
+            order = known.next_in_turn(None)
+            assert order is not None
+            known.take(order, fill.quantity)
+            quantity += fill.quantity
+            limit = fill.price
         taker = self.new_id()
-        side = Side.BUY if known.side is Side.SELL else Side.SELL
-        self._emit(new_order(taker, side, abs(fills[-1].rank), quantity, ioc=True))
+        self._emit(_SELL_AT_ONCE if known.is_buy else _BUY_AT_ONCE, taker + 1, 0, limit, quantity)
         return taker
 
     def clear(self) -> None:
-        """End all orders, including those of an earlier file."""
-        for known in self.sides.values():
-            known.clear()
-        if self.commands[-1:] != [clear()]:
-            self._emit(clear())
+        """End all orders, also those that an earlier recording has left in a book."""
+        self.asks.levels.clear()
+        self.bids.levels.clear()
+        if not self._is_cleared:
+            self._emit(_CLEAR, 0, 0, 0, 0)
+            self._is_cleared = True
 
-    def count_unexplained(self, executions: int = 1) -> None:
+    def count_unexplained(self, executions: int) -> None:
         """Count executions that have not become trades, at the latest command."""
-        self.origins.unexplained[-1] += executions
+        position = self.count - 1
+        self._unexplained[position] = self._unexplained.get(position, 0) + executions
 
-    def _emit(self, command: bytes) -> None:
-        self.commands.append(command)
-        self.origins.add(self.message, self.time_ns)
+    def finish(self) -> tuple[bytes, workload.Origins]:
+        """The packed commands, and what they stand for."""
+        self._commands.flush()
+        self._messages.flush()
+        self._times.flush()
+        self._origins.unexplained.frombytes(bytes(8 * self.count))
+        for position, executions in self._unexplained.items():
+            self._origins.unexplained[position] = executions
+        return self._packed.getvalue(), self._origins
+
+    def _emit(self, kind: tuple[int, int], cl_ord_id: int, orig_cl_ord_id: int, rank: int, quantity: int) -> None:
+        self._commands.add(kind[0])
+        self._commands.add(kind[1])
+        self._commands.add(cl_ord_id)
+        self._commands.add(orig_cl_ord_id)
+        self._commands.add(abs(rank))
+        self._commands.add(quantity)
+        self._messages.add(self.message)
+        if self.time_ns > self._latest_ns or not self.count:
+            self._latest_ns = self.time_ns
+        self._times.add(self._latest_ns)
+        self.count += 1
+        self._is_cleared = False
+
+
+def _follow_priority(known: KnownSide, fills: Sequence[Part]) -> bool:
+    """Whether one incoming order would cause exactly these fills."""
+    order = None
+    left = 0
+    for fill in fills:
+        order = known.next_in_turn(order)
+        if order is None or left:
+            return False
+        left = order.quantity - fill.quantity
+        if order.order_id != fill.order_id or order.level.rank != known.rank_of(fill.price) or left < 0:
+            return False
+    return True

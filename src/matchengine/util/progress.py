@@ -1,4 +1,4 @@
-"""A progress bar for commands that take long."""
+"""A progress bar for work that takes long."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
