@@ -215,6 +215,7 @@ screenshot: $(COMPILED)
 bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figures of docs/reference/performance.md
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib
 	$(BIN)/python -m pip install $(PIP_FLAGS) --only-binary nanobook --group peers || echo "make: continuing without nanobook"
+	tests/install.sh nautilus hftbacktest || echo "make: continuing without NautilusTrader or hftbacktest"
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
 # The compiled wheel has the kernel that is compiled already, and where Go is present the program of --engine hashicorp.

@@ -32,6 +32,7 @@ from benchmarks import (
     order_books,
     overload,
     readers,
+    recordings,
     recovery,
     redemptions,
     single_orders,
@@ -51,6 +52,7 @@ from matchengine.replication.host.run_node import calm_the_collector
 GROUPS = {
     "main": {
         "order_book": order_books.beside_peers,
+        "recordings": recordings.to_tables_and_books,
         "bots": bots.requests,
         "fix": fix.orders,
         "single": single_orders.clients,
@@ -96,6 +98,7 @@ _CHART = (
 #: These parts bring candles, orders or commands of their own.
 _WITHOUT_FLOW = (
     "order_book",
+    "recordings",
     "history",
     "polling",
     "backtest",
@@ -240,6 +243,7 @@ def main(arguments: list[str]) -> None:
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
         sizes |= {"burst_s": 0.3, "scanned_prices": 1000, "redeemed_markets": 50, "holders": 2000}
+        sizes |= {"recorded_rows": 5000}
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )

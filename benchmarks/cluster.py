@@ -54,6 +54,7 @@ class Plan:
     holders: int = 100_000
     burst_s: float = 20.0
     scanned_prices: int = 50_000
+    recorded_rows: int = 1_000_000
     #: The current round, from 1.
     round: int = 1
 

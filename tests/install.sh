@@ -17,8 +17,8 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
   newest-python  the environment of make test-newest
   bot-pythons    Python 3.9 and 3.15 with the libraries that bots use, from conda-forge; needs micromamba
-  freqtrade, nautilus, hummingbot
-                 a trading program in an environment of its own; the last needs micromamba for Python 3.12
+  freqtrade, nautilus, hummingbot, hftbacktest
+                 a trading program in an environment of its own; the last two need micromamba for Python 3.12
   node-binance, xchange
                  Binance clients for JavaScript and for Java
   grpc-js        gRPC for Node, with which examples call the exchange and the bank
@@ -201,9 +201,9 @@ install() {
         freqtrade | nautilus) install_bot "$1" .venv/bin/python ;;
         newest-python) make --silent venv-newest ;;
         bot-pythons) install_bot_pythons ;;
-        hummingbot)
+        hummingbot | hftbacktest)
             from_conda_forge pythons/3.12 python=3.12
-            install_bot hummingbot build/pythons/3.12/bin/python
+            install_bot "$1" build/pythons/3.12/bin/python
             ;;
         node-binance)
             npm install --silent --ignore-scripts --no-package-lock --no-audit --no-fund --prefix build/node-binance \

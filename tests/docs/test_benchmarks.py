@@ -21,13 +21,15 @@ from benchmarks import (
     order_books,
     overload_pass,
     pages,
+    recorded_day,
+    recordings,
     releases,
     word_tracker,
 )
 from benchmarks.peers import PEER_RATIOS, RATIO, Cell
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
-from matchengine import BusyError, NotSentError, UnknownOutcomeError
+from matchengine import BusyError, NotSentError, OrderBook, UnknownOutcomeError, data
 from matchengine.exchange.codec import CommandType, unpack_batch
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -218,6 +220,44 @@ async def test_the_order_book_is_compared_with_the_better_peer_and_names_a_missi
 async def test_order_books_that_do_different_work_are_not_compared(monkeypatch):
     with pytest.raises(RuntimeError, match="an order, µs: the books have done different work"):
         await order_book_rows(monkeypatch, installed=["nanobook"], volume_of_nanobook=6)
+
+
+@pytest.mark.filterwarnings("error")
+def test_the_generated_day_is_a_whole_recording_whose_executions_are_trades(tmp_path):
+    day = recorded_day.write_day(tmp_path / "day", 2000)
+    table = data.order_flow(day.dbn)
+    assert table == data.order_flow(day.csv)
+    assert len(OrderBook().replay(table).trades["price"]) == day.csv.read_text().count(",F,") > 50
+    book = OrderBook()
+    assert len(book.replay(data.order_flow(day.messages)).trades["price"]) > 50
+    ask, _, bid, *_ = day.books.read_text().splitlines()[-1].split(",")
+    assert (book.best_bid * 10_000, book.best_ask * 10_000) == (int(bid), int(ask))
+
+
+async def recording_rows(monkeypatch, environments):
+    monkeypatch.setattr(recordings, "_ENVIRONMENTS", environments)
+    plan = cluster.Plan(flow.generated_flow(0), recorded_rows=1000, round=2)
+    return {row: result async for row, result in recordings.to_tables_and_books(plan)}
+
+
+@pytest.mark.ci
+async def test_recordings_have_a_row_for_each_format_and_name_a_missing_peer(monkeypatch, tmp_path):
+    csv, lobster, dbn, *peers = (await recording_rows(monkeypatch, tmp_path)).values()
+    for figures in csv, lobster, dbn:
+        assert 0 < figures["to a table / `csv.reader`"] < figures["to a book / `csv.reader`"]
+    assert peers == ["needs `tests/install.sh nautilus`", "needs `tests/install.sh hftbacktest`"]
+
+
+async def test_readers_that_end_with_different_books_are_not_compared(monkeypatch, tmp_path):
+    async def fed(command, _batches):
+        best_prices = [1, 3 if command[1].endswith("with_nautilus.py") else 2]
+        return {"cpu_s": 1, "table_s": 1, "book_s": 2, "peak_bytes": 9, "best_prices": best_prices}
+
+    monkeypatch.setattr(recordings, "fed", fed)
+    (tmp_path / "nautilus").mkdir()
+    (tmp_path / "nautilus" / ".installed").touch()
+    with pytest.raises(RuntimeError, match=r"DBN: ends with the prices \[1, 2\], and another with \[1, 3\]"):
+        await recording_rows(monkeypatch, tmp_path)
 
 
 def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
