@@ -343,3 +343,12 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         with ExitStack() as stack:
             stack.push(lambda *error: self._clean_up(guard.__aexit__(*error)))
             yield
+
+
+def reader_of(client: ExchangeClient, account: int) -> ExchangeReader:
+    """A new reader for an account, with the cluster, the certificate and the timeout of a client."""
+    inner = client._client
+    channels = inner.channels
+    return ExchangeReader(
+        inner.addresses, account=account, timeout_s=inner.timeout_s, tls=channels.directory, cluster=channels.cluster
+    )

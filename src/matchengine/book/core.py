@@ -20,6 +20,7 @@ from matchengine.book import plain_answers
 from matchengine.book.arguments import MAX_ACCOUNT, parse_client_id, parse_whole
 from matchengine.book.commands import INSTRUMENT, Commands
 from matchengine.book.plain_answers import Decoder
+from matchengine.book.recorded_book import RecordedBook
 from matchengine.book.records import Order, Trade
 from matchengine.book.reports import Reporter, stop_stated_in
 from matchengine.book.scales import Number, shared_scale, shown
@@ -56,6 +57,8 @@ class Core[Value]:
         self.price_values: dict[int, Value] = self.decoder.prices
         self.quantity_values: dict[int, Value] = self.decoder.quantities
         self.reporter: Reporter | None = None
+        #: For each account in which a recording was replayed, the recording's own orders, or None if they are unknown.
+        self.recorded: dict[int, RecordedBook | None] = {}
         self.time = engine.time
         #: For compiled code, which handles no signal between taking a lock and its ``try``.
         self.bare_lock = new_bare_lock()
@@ -65,6 +68,7 @@ class Core[Value]:
         """An independent copy in the same state."""
         with self.lock:
             twin = type(self)(self.engine.clone(), self.last_unnamed, floats=self.decoder.has_floats)
+            twin.recorded = {account: book and book.copy() for account, book in self.recorded.items()}
             if self.reporter:
                 twin.reporter = self.reporter.copy(twin.engine, twin.decoder)
         return twin

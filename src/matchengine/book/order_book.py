@@ -24,6 +24,7 @@ from matchengine.book.commands import INSTRUMENT
 from matchengine.book.copies import copied, copied_or_shared, picklable
 from matchengine.book.core import Core
 from matchengine.book.plain_answers import NAMED_SIDES
+from matchengine.book.recorded_book import RecordedBook
 from matchengine.book.records import Depth, Order, Replay, Report, Trade, Uncrossing, Value
 from matchengine.book.reports import Reporter
 from matchengine.book.scales import Number, parse_scale
@@ -302,7 +303,8 @@ class OrderBook(_Generic[Value]):
 
         A table with the columns ``time``, ``message`` and ``unexplained``, in which only "ioc" orders trade, is a
         recording of market data.  Its orders lose their recorded fills even if other orders get them, and a row that
-        finds its order taken is no rejection.
+        finds its order taken is no rejection.  The action "clear" ends the recording's orders, including those of
+        earlier replays, and leaves yours.  In any other table, it cancels all orders of its account.
         """
         from matchengine.book import replays  # noqa: PLC0415 - NumPy is optional
 
@@ -548,6 +550,7 @@ class OrderBook(_Generic[Value]):
                 "last_unnamed": core.last_unnamed,
                 "attributes": vars(self),
                 "floats": core.decoder.has_floats,
+                "recorded": {account: book and book.state() for account, book in core.recorded.items()},
             }
             if core.reporter:
                 state["reporter"] = core.reporter.state()
@@ -564,6 +567,9 @@ class OrderBook(_Generic[Value]):
         # The snapshot has the level of the version that wrote it, and thereby that version's rules.
         engine.raise_level(NEWEST_LEVEL)
         core = _core_of(engine, state["last_unnamed"], floats=state.get("floats", False))
+        # A pickle of 0.11.0 does not say whether a recording was replayed.
+        for account, recorded in state.get("recorded", {0: None}).items():
+            core.recorded[account] = recorded and RecordedBook.from_state(account, recorded)
         if "reporter" in state:
             core.reporter = Reporter(engine, core.decoder)
             core.reporter.restore(state["reporter"])

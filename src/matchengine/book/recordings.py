@@ -1,15 +1,15 @@
-"""Keeps a recording of market data on its recorded course, in a book that has other orders too.
-
-A recorded execution is an immediate-or-cancel row, which does not name the orders that it filled.  A replay of the
-recorded rows alone, in a book of their own, finds them.
+"""Keeps a recording of market data on its recorded course, in an ``OrderBook`` that has other orders too.
 
 Rules of this file.  A recorded order has its recorded quantity, less what other orders have taken from it.  It gives
 an execution at most its recorded fill, and loses that quantity even if another order gets the fill.  In a book that has
-only the recording, every row is executed as it is.
+only the recording, every row is executed as it is.  The book remembers the recording's own orders between replays, so
+it makes no difference where a table is cut.
 """
 
-from collections.abc import Iterator
-from typing import Final, NamedTuple
+from bisect import bisect_left
+from collections.abc import Iterator, Mapping
+from itertools import batched
+from typing import Final
 
 import numpy as np
 from msgspec import structs
@@ -17,102 +17,99 @@ from msgspec import structs
 from matchengine.book.cells import Array
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.plain_rows import DepthWriter, RowRunner
+from matchengine.book.recorded_book import Clear, Effect, Execution, Move, RecordedBook, RestingOrder
 from matchengine.book.row_loops import loops_for
 from matchengine.book.rows import REPORT, Rows
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import MAX_COMMANDS, CommandRecord, Definition, pack_definition
+from matchengine.exchange.codec import MAX_COMMANDS, CommandRecord
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.queries import OpenOrder
-from matchengine.exchange.types import (
-    MAX_INT64,
-    CommandType,
-    ExecType,
-    OrderFlag,
-    OrdType,
-    Phase,
-    Rule,
-    Side,
-    TimeInForce,
-)
+from matchengine.exchange.types import MAX_INT64, CommandType, Phase, Rule, Side
 
-_IOC_LIMIT: Final = OrdType.LIMIT | TimeInForce.IOC << 4
-_MOVE_FLAGS: Final = int(OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE)
+#: How many rows are copied for a ``RecordedBook`` at a time.
+_PART_ROWS: Final = 4 * MAX_COMMANDS
 
 
-class Execution(NamedTuple):
-    """A recorded incoming order.  ``fills`` has the lots that it filled, by the client id of the resting order."""
-
-    account: int
-    fills: dict[int, int]
-
-
-class Move(NamedTuple):
-    """A recorded replace, and the lots that its order had open before."""
-
-    account: int
-    cl_ord_id: int
-    side: int
-    open_lots: int
-
-
-def with_recorded_effects(rows: Rows, engine: MatchingEngine) -> Rows:
-    """The rows with ``is_recorded`` and ``effects``, or unchanged if they prove to be no recording of market data."""
+def as_recording(rows: Rows, known: Mapping[int, RecordedBook | None]) -> Rows:
+    """The rows with ``is_recorded``, unless their terms show that they are no recording of market data."""
     accounts = rows.commands["account"]
+    is_recorded = accounts == accounts[0]
     # A table with several accounts has the user's own rows too.
-    account = _most_frequent(accounts)
-    places = np.flatnonzero(accounts == account)
+    if not is_recorded.all():
+        is_recorded = accounts == _busiest(accounts, known)
     # No reader of market data gives an order a text id or a further attribute.
-    if any(extra is not None and extra[places].astype(bool).any() for extra in (rows.texts, rows.attributes)):
+    if any(extra is not None and extra[is_recorded].astype(bool).any() for extra in (rows.texts, rows.attributes)):
         return rows
-    commands = rows.commands.take(places)
-    is_incoming = (commands["type"] == CommandType.NEW.value) & (commands["how"] == _IOC_LIMIT)
-    is_move = (commands["flags"] == _MOVE_FLAGS) & (commands["cl_ord_id"] == 0)
-    # Reading a large book takes long, and only executions and moves depend on it.
-    earlier = [*_earlier_orders(engine, account)] if (is_incoming | is_move).any() else []
-    reports = _run_alone(np.frombuffer(b"".join(earlier) + commands.tobytes(), commands.dtype))
-    positions = reports["command"].astype(np.int64) - len(earlier)
-    kinds = reports["exec_type"]
-    makers = np.flatnonzero(kinds == ExecType.TRADE.value)[1::2]
-    is_book_crossed = (positions[makers] < 0).any()
-    if is_book_crossed:
-        return rows
-    # In order entry, as opposed to market data, orders that may rest trade too.
-    if (~is_incoming[positions[makers]] & (reports["order_id"][makers] > len(earlier))).any():
-        return rows
-    is_recorded = accounts == account
-    is_rejected = (kinds == ExecType.REJECTED.value) | (kinds == ExecType.CANCEL_REJECTED.value)
-    is_recorded[places[positions[is_rejected]]] = False
-    effects = np.full(len(rows), None)
-    makers = makers[is_incoming[positions[makers]]]
-    for row, name, lots in _cells(places[positions[makers]], reports["cl_ord_id"][makers], reports["last_qty"][makers]):
-        effects[row] = effects[row] or Execution(account, {})
-        effects[row].fills[name] = lots
-    moves = np.flatnonzero(kinds == ExecType.REPLACED.value)
-    moves = moves[is_move[positions[moves]]]
-    open_lots = _open_before(reports)[moves]
-    for row, *order in _cells(places[positions[moves]], reports["cl_ord_id"][moves], reports["side"][moves], open_lots):
-        effects[row] = Move(account, *order)
-    return structs.replace(rows, is_recorded=is_recorded, effects=effects)
+    return structs.replace(rows, is_recorded=is_recorded)
 
 
-def _most_frequent(accounts: Array) -> int:
-    if (accounts == accounts[0]).all():
-        return int(accounts[0])
+def _busiest(accounts: Array, known: Mapping[int, RecordedBook | None]) -> int:
+    """The most frequent account.  Earlier tables count too, because a short part may be mostly the user's."""
     values, counts = np.unique(accounts, return_counts=True)
+    for account, book in known.items():
+        counts[values == account] += book.orders_so_far if book else 0
     return int(values[counts.argmax()])
 
 
-def _cells(*columns: Array) -> Iterator[tuple[int, ...]]:
-    return zip(*(column.tolist() for column in columns), strict=True)
+def recorded_account(rows: Rows) -> int | None:
+    """The account of the recording among the rows, if there is one."""
+    if rows.is_recorded is None or not rows.is_recorded.any():
+        return None
+    return int(rows.commands["account"][rows.is_recorded.argmax()])
 
 
-def _earlier_orders(engine: MatchingEngine, account: int) -> Iterator[bytes]:
-    """The commands for the orders that an earlier table of the recording may have left in the book, by priority."""
+def play_alone(
+    rows: Rows, account: int, engine: MatchingEngine, known: dict[int, RecordedBook | None]
+) -> tuple[Rows, RecordedBook | None]:
+    """Find the rows' ``effects``, and return the rows with them and the recording's own book after them.
+
+    The book is None if the rows prove to be no recording of market data.  It is taken out of ``known``, because it is
+    ahead of ``engine`` until that has executed the rows too.
+    """
+    is_first = account not in known
+    book = known.get(account)
+    known[account] = None
+    begins_with_clear = rows.commands["type"][rows.is_recorded.argmax()] == CommandType.CANCEL_ALL.value
+    if is_first and begins_with_clear:
+        # All orders so far are the user's, whatever their account is.
+        book = RecordedBook.with_orders(account, ())
+    if book and (played := _play(rows, book, engine)) is not None:
+        return played, book
+    # The rows do not continue a recording that is known, as after Ctrl-C, or if the user has cancelled its orders.
+    book = RecordedBook.with_orders(account, _earlier_orders(engine, account))
+    if book and (played := _play(rows, book, engine)) is not None:
+        return played, book
+    return structs.replace(rows, is_recorded=None, effects=None), None
+
+
+def _play(rows: Rows, book: RecordedBook, engine: MatchingEngine) -> Rows | None:
+    starts = range(0, len(rows), _PART_ROWS)
+    if rows.is_recorded.all() and book.is_twin_of(engine):
+        for start in starts:
+            book.skip(rows.commands[start : start + _PART_ROWS].tobytes())
+        return structs.replace(rows, is_recorded=None, effects=None)
+    # Pro-rata matching gives the fills to other orders on purpose.
+    wanted = Clear if engine.rule(INSTRUMENT, Rule.PRO_RATA) else (Clear, Execution, Move)
+    is_recorded = rows.is_recorded.copy()
+    effects: dict[int, Effect] = {}
+    for start in starts:
+        places = np.flatnonzero(is_recorded[start : start + _PART_ROWS]) + start
+        outcome = book.play(rows.commands.take(places).tobytes())
+        if outcome is None:
+            return None
+        is_recorded[places[outcome.rejected]] = False
+        row_at = places.tolist()
+        effects |= {row_at[at]: effect for at, effect in outcome.effects.items() if isinstance(effect, wanted)}
+    return structs.replace(rows, is_recorded=is_recorded, effects=effects)
+
+
+def _earlier_orders(engine: MatchingEngine, account: int) -> Iterator[RestingOrder]:
+    """The orders that an earlier table of the recording may have left in the book, by priority."""
     for side, levels in zip((Side.BUY, Side.SELL), engine.depth(INSTRUMENT, MAX_INT64), strict=True):
         for price, _, _ in levels:
             for order in engine.orders_at(INSTRUMENT, side, price):
                 if _may_be_recorded(order, account):
-                    yield _resting(account, order.cl_ord_id, side, price, order.leaves_qty)
+                    yield RestingOrder(order.cl_ord_id, side, price, order.leaves_qty)
 
 
 def _may_be_recorded(order: OpenOrder, account: int) -> bool:
@@ -120,42 +117,13 @@ def _may_be_recorded(order: OpenOrder, account: int) -> bool:
     return order.account == account and order.cl_ord_id < FIRST_TEXT
 
 
-def _run_alone(commands: Array) -> Array:
-    """The reports of the commands in an empty book without rules."""
-    engine = MatchingEngine()
-    engine.execute(pack_definition(Definition(b"RECORDING", 0, 0, 1, 1)), 0)
-    runner = loops_for(engine).RowRunner(engine, commands, np.zeros(len(commands), np.int64), None, None)
-    reports = bytearray()
-    for start in range(0, len(commands), MAX_COMMANDS):
-        reports += runner.run(start, min(start + MAX_COMMANDS, len(commands)))
-    return np.frombuffer(reports, REPORT)
-
-
-def _open_before(reports: Array) -> Array:
-    """For each report but an order's first, the open lots in the order's previous report."""
-    by_order = np.argsort(reports["order_id"], kind="stable")
-    lots = np.zeros(len(reports), np.int64)
-    lots[by_order[1:]] = reports["leaves_qty"][by_order[:-1]]
-    return lots
-
-
-def _resting(account: int, cl_ord_id: int, side: int, price: int, lots: int) -> bytes:
-    return CommandRecord(
-        CommandType.NEW,
-        side=side,
-        ord_type=OrdType.LIMIT,
-        time_in_force=TimeInForce.GTC,
-        instrument=INSTRUMENT,
-        account=account,
-        cl_ord_id=cl_ord_id,
-        price=price,
-        quantity=lots,
-    ).pack()
+def _cancel(account: int, cl_ord_id: int) -> bytes:
+    return CommandRecord(CommandType.CANCEL, account=account, orig_cl_ord_id=cl_ord_id).pack()
 
 
 def _reduction(account: int, cl_ord_id: int, open_lots: int, kept_lots: int) -> bytes:
     if kept_lots <= 0:
-        return CommandRecord(CommandType.CANCEL, account=account, orig_cl_ord_id=cl_ord_id).pack()
+        return _cancel(account, cl_ord_id)
     return CommandRecord(
         CommandType.REDUCE,
         instrument=INSTRUMENT,
@@ -173,26 +141,40 @@ class RecordingRunner:
         self._rows = rows
         self._runner = runner
         self._writer = writer
-        self._has_effect = rows.effects.astype(bool)
+        self._effect_rows = [*rows.effects]
         self.add_texts = runner.add_texts
 
     def run(self, start: int, end: int) -> bytearray:
         """See ``RowRunner.run``."""
         reports = bytearray()
-        for row in (np.flatnonzero(self._has_effect[start:end]) + start).tolist():
+        effect_rows = self._effect_rows
+        for row in effect_rows[bisect_left(effect_rows, start) : bisect_left(effect_rows, end)]:
             if start < row:
                 reports += self._runner.run(start, row)
             # The clock must reach the row's time even if nothing is left of the row.
             reports += self._runner.advance_to(int(self._rows.times[row]), row)
-            effect = self._rows.effects[row]
-            reports += self._execute(row, effect) if isinstance(effect, Execution) else self._move(row, effect)
+            reports += self._apply(row, self._rows.effects[row])
             start = row + 1
         if start < end:
             reports += self._runner.run(start, end)
         return reports
 
+    def _apply(self, row: int, effect: Effect) -> bytearray:
+        if isinstance(effect, Move):
+            return self._move(row, effect)
+        if isinstance(effect, Execution):
+            return self._execute(row, effect)
+        return self._clear(row, effect)
+
+    def _clear(self, row: int, clear: Clear) -> bytearray:
+        reports = self._send(row, b"")
+        for names in batched(clear.cl_ord_ids, MAX_COMMANDS, strict=False):
+            reports += self._send(row, b"".join(_cancel(clear.account, name) for name in names))
+        return reports
+
     def _execute(self, row: int, execution: Execution) -> bytearray:
-        account, fills = execution
+        account = execution.account
+        fills = execution.fills
         before = {name: self._open_lots(account, name) for name in fills}
         if self._engine.rule(INSTRUMENT, Rule.PHASE) == Phase.PRE_OPEN:
             # This phase would reject the incoming order.  The reductions below still give the recorded book.
@@ -244,7 +226,8 @@ class RecordingRunner:
             return self._send(row, _reduction(move.account, move.cl_ord_id, open_lots, 0))
         if open_lots:
             return self._send(row, self._with_quantity(row, lots))
-        return self._send(row, _resting(move.account, move.cl_ord_id, move.side, int(command["price"]), lots))
+        order = RestingOrder(move.cl_ord_id, move.side, int(command["price"]), lots)
+        return self._send(row, order.command(move.account))
 
     def _open_lots(self, account: int, cl_ord_id: int) -> int:
         order = self._engine.order(account, cl_ord_id)
@@ -255,13 +238,13 @@ class RecordingRunner:
         command["quantity"] = lots
         return bytes(command.tobytes())
 
-    def _send(self, row: int, record: bytes) -> bytearray:
-        """Execute a packed command, or none, on behalf of a row, and return its reports."""
+    def _send(self, row: int, records: bytes) -> bytearray:
+        """Execute packed commands, at most one batch, on behalf of a row, and return their reports."""
         reports = bytearray()
-        if record:
-            commands = np.frombuffer(record, self._rows.commands.dtype)
-            times = self._rows.times[row : row + 1]
-            reports = loops_for(self._engine).RowRunner(self._engine, commands, times, None, None).run(0, 1)
+        if records:
+            commands = np.frombuffer(records, self._rows.commands.dtype)
+            times = self._rows.times[row : row + 1].repeat(len(commands))
+            reports = loops_for(self._engine).RowRunner(self._engine, commands, times, None, None).run(0, len(times))
             np.frombuffer(reports, REPORT)["command"] = row
         if self._writer is not None:
             self._writer.write(row)

@@ -12,7 +12,8 @@ from matchengine.book import clock
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.core import Core
 from matchengine.book.plain_answers import Decoder
-from matchengine.book.plain_rows import RowRunner
+from matchengine.book.plain_rows import DepthWriter, RowRunner
+from matchengine.book.recorded_book import RECORDING_COLUMNS
 from matchengine.book.records import Replay
 from matchengine.book.reports import stop_stated_in
 from matchengine.book.row_loops import loops_for
@@ -27,13 +28,11 @@ with needs_extra("data"):
 
     from matchengine.book.cells import Array
     from matchengine.book.depth_arrays import empty_depth, parse_levels
-    from matchengine.book.recordings import RecordingRunner, with_recorded_effects
+    from matchengine.book.recordings import RecordingRunner, as_recording, play_alone, recorded_account
     from matchengine.book.rows import REPORT, Rows, parse_rows, steps_of
     from matchengine.book.tables import Table, is_table
 
 _REASON_NAMES: Final = {each.value: each.name for each in Reason}
-#: The columns by which the table of a recording of market data is known.
-_RECORDING_COLUMNS: Final = ("time", "message", "unexplained")
 #: A float represents every integer below this exactly.
 _MAX_EXACT_FLOAT: Final = 2**53
 #: How many rows are executed at a time.  Their commands fit into one batch, and their string ids into another.
@@ -75,11 +74,7 @@ class Replayer:
             depth = empty_depth((len(rows), width))
             writer = loops.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
         runner = loops.RowRunner(self._engine, self._named(rows.commands), rows.times, rows.attributes, writer)
-        # Pro-rata matching gives the fills to other orders on purpose.
-        if rows.effects is not None and not self._engine.rule(INSTRUMENT, Rule.PRO_RATA):
-            runner = RecordingRunner(self._engine, rows, runner, writer)
-        outcomes = _Outcomes(rows, self._decoder)
-        self._execute(runner, rows, outcomes)
+        outcomes = self._execute_recording(runner, rows, writer)
         if stop_time is not None and (reports := self._advance_to(stop_time, len(rows), outcomes)):
             outcomes.add(reports)
         trades = outcomes.trades(np.append(rows.times, self._engine.time), self._prices, self._quantities)
@@ -106,8 +101,8 @@ class Replayer:
             if needs_times and "time" not in table:
                 raise ValueError("until: the table has no column time")
             rows = parse_rows(table, self._prices, self._quantities, now)
-            may_be_recording = len(rows) and all(map(table.__contains__, _RECORDING_COLUMNS))
-            return with_recorded_effects(rows, self._engine) if may_be_recording else rows
+            may_be_recording = len(rows) and all(map(table.__contains__, RECORDING_COLUMNS))
+            return as_recording(rows, self._core.recorded) if may_be_recording else rows
         if keywords:
             raise TypeError(f"{next(iter(keywords))}: the rest of a replay takes no columns; give them with the table")
         if first.steps != steps_of(self._prices, self._quantities):
@@ -116,12 +111,26 @@ class Replayer:
             raise ValueError(f"time[0]: {first.times[0]} is before the book's time by then, {now}")
         return first
 
-    def _execute(self, runner: RowRunner, rows: Rows, outcomes: _Outcomes) -> None:
+    def _execute_recording(self, runner: Any, rows: Rows, writer: DepthWriter | None) -> _Outcomes:
+        """Execute the rows, and keep the recording among them, if there is one, on its course."""
+        account = recorded_account(rows)
+        if account is None:
+            return self._execute(runner, rows)
+        rows, recorded = play_alone(rows, account, self._engine, self._core.recorded)
+        if rows.effects:
+            runner = RecordingRunner(self._engine, rows, runner, writer)
+        outcomes = self._execute(runner, rows)
+        self._core.recorded[account] = recorded
+        return outcomes
+
+    def _execute(self, runner: RowRunner, rows: Rows) -> _Outcomes:
+        outcomes = _Outcomes(rows, self._decoder)
         for start in range(0, len(rows), _BATCH_ROWS):
             end = min(start + _BATCH_ROWS, len(rows))
             if rows.texts is not None:
                 runner.add_texts(b"".join(rows.texts[start:end]))
             outcomes.add(self._run_batch(runner, rows, start, end, outcomes))
+        return outcomes
 
     def _run_batch(self, runner: RowRunner, rows: Rows, start: int, end: int, outcomes: _Outcomes) -> bytearray:
         """Execute rows in stretches without a timed event, because the runner would let the clock jump over it."""

@@ -82,8 +82,9 @@ class Rows(msgspec.Struct, frozen=True, eq=False):
     texts: Any
     messages: Any
     unexplained: Any
-    #: These two are None unless the table is a recording of market data.  ``is_recorded`` marks the rows that a book
-    #: with only the recording accepts.  ``effects`` has a row's ``Execution`` or ``Move`` in that book, or None.
+    #: These two are None unless the table is a recording of market data.  ``is_recorded`` marks the recording's rows.
+    #: While the rows are executed, it leaves out those that a book with only the recording rejects, and ``effects`` has
+    #: what rows do in that book, by row.
     is_recorded: Any = None
     effects: Any = None
 

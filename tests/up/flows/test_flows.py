@@ -213,7 +213,7 @@ def test_flows_stand_with_a_test_clock_and_trade_the_same_in_each_advance(tmp_pa
 
 
 def test_a_lobster_day_keeps_its_times_and_prices(tmp_path):
-    times_s, row = read_recorded_flow(write_lobster_day(tmp_path / "day"), "lobster")
+    times_s, row, _ = read_recorded_flow(write_lobster_day(tmp_path / "day"), "lobster")
     assert sorted(times_s) == times_s
     assert (times_s[0], times_s[-1]) == (0, pytest.approx(0.5))
     last = row(len(times_s) - 1)

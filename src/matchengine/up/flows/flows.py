@@ -13,6 +13,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
+from itertools import batched
 from pathlib import Path
 from typing import Final
 
@@ -23,6 +24,7 @@ from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.decimals import marks_per_tick
 from matchengine.exchange.types import Reason
 from matchengine.readers.recordings.order_file import command_of
+from matchengine.readers.recordings.recorded_commands import RecordedCommands
 from matchengine.up.flows.backstop import backstop, backstop_warnings
 from matchengine.up.flows.bookmarks import read_bookmark, write_bookmark
 from matchengine.up.flows.clock import VenueClock
@@ -53,6 +55,8 @@ _PRICE: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 _MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * SECOND_NS for minutes in (1, 120, 5))
 _RECORDED_TURN_S: Final = 0.1
 _MAX_RECORDED: Final = 1000
+#: So many commands fit into a log entry, whatever their attributes, conditions and ids are.
+_MAX_SENT: Final = 400
 #: Of each asset: a recording has no limit of its own.
 _RECORDED_STAKE: Final = Decimal(10**12)
 
@@ -354,6 +358,8 @@ class RecordedOrders(InstrumentFlow):
         self._needs_funds = False
         #: Only in a contract.
         self._prices: RecordedPrices | None = None
+        #: Only for market data, from the first turn on.
+        self._commands: RecordedCommands | None = None
 
     def _first_price(self, listed: pb.Instrument) -> int:
         self._prices = self._prices or RecordedPrices(self._recording, listed)
@@ -372,6 +378,8 @@ class RecordedOrders(InstrumentFlow):
             assets = self._instrument.assets
             await self._fill_up(self._account, dict.fromkeys((assets.base, assets.quote), _RECORDED_STAKE))
             self._needs_funds = False
+        if self._recording.is_market_data and not self._commands:
+            self._commands = await self._catch_up()
         self._time_s += seconds * self._speed
         rejected = list[str]()
         # A turn that stands for several, as in an advance, may send as much as those would.
@@ -385,10 +393,25 @@ class RecordedOrders(InstrumentFlow):
                 await self._move_index(self._prices.price_after(self._sent))
         return rejected
 
+    async def _catch_up(self) -> RecordedCommands:
+        """Find the recording's open orders after the commands that were sent before a restart."""
+        commands = RecordedCommands(instrument_of(self._instrument), self._account)
+        for positions in batched(range(self._sent), _MAX_RECORDED, strict=False):
+            commands.for_rows(map(self._recording.row, positions))
+            await asyncio.sleep(0)  # a day takes seconds, in which the venue must go on
+        return commands
+
     async def _send(self, first: int) -> list[str]:
         # Before they are sent: a command that is left out does less harm than one that is executed twice.
         self._bookmark.write_text(str(self._sent), encoding="utf-8")
-        commands = [command_of(self._recording.row(at), self.symbol, self._account) for at in range(first, self._sent)]
+        rows = map(self._recording.row, range(first, self._sent))
+        if self._commands:
+            commands = self._commands.for_rows(rows).commands
+        else:
+            commands = [command_of(row, self.symbol, self._account) for row in rows]
         if not first:  # an earlier play has used the same ids
             commands.insert(0, pb.Command(account=self._account, cancel_all=pb.CancelAll(symbol=self.symbol)))
-        return await self._access.send(commands)
+        rejected = []
+        for batch in batched(commands, _MAX_SENT, strict=False):
+            rejected += await self._access.send(batch)
+        return rejected

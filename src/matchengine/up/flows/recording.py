@@ -5,6 +5,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from matchengine.book.recorded_book import RECORDING_COLUMNS
 from matchengine.errors import InputError
 from matchengine.exchange.codec import unpack_batch
 from matchengine.exchange.decimals import format_units
@@ -24,23 +25,26 @@ class Recording(NamedTuple):
 
     times_s: Sequence[float]
     row: Callable[[int], Mapping[str, Any]]
+    #: Whether an exchange's feed was recorded, and not the orders of traders.
+    is_market_data: bool = False
 
 
 def read_recorded_flow(path: Path, form: str) -> Recording:
     """Read a recording in one of the formats of ``replay``; raises InputError."""
     if form == "csv":
         columns = read_one_flow(path)
-        return _evenly(path, len(columns["action"]), lambda at: {name: cells[at] for name, cells in columns.items()})
+        flow = _evenly(path, len(columns["action"]), lambda at: {name: cells[at] for name, cells in columns.items()})
+        return flow._replace(is_market_data=set(RECORDING_COLUMNS) <= set(columns))
     if form == "flash":
         workload = load_flash(path).workload
         return _evenly(path, workload.messages, partial(_row, workload))
     day = load_lobster(path)
     if not find_files(path):  # only LOBSTER's own files are replayed at their own pace
-        return _evenly(path, day.workload.messages, partial(_row, day.workload))
+        return _evenly(path, day.workload.messages, partial(_row, day.workload))._replace(is_market_data=True)
     # A flow clears its account by itself, and its bookmark does not count the clear with which the day begins.
     times_ns = day.origins.times_ns[1:]
     recording = _evenly(path, len(times_ns), lambda at: _row(day.workload, at + 1))
-    return Recording([(time_ns - times_ns[0]) / 1e9 for time_ns in times_ns], recording.row)
+    return Recording([(time_ns - times_ns[0]) / 1e9 for time_ns in times_ns], recording.row, is_market_data=True)
 
 
 def _evenly(path: Path, commands: int, row: Callable[[int], Mapping[str, Any]]) -> Recording:
