@@ -81,15 +81,17 @@ def _of_arrow(arrow: ModuleType, column: Any) -> Cells:
     # Polars exports its strings as string_view, from which Arrow cannot drop nulls.
     if arrow.types.is_string_view(column.type):
         column = column.cast("large_string")
-    others = column.drop_null()
-    has_objects = len(others) > 0 and np.asarray(others[:1]).dtype.kind == "O"
+    is_null = np.asarray(column.is_null(), bool)
+    has_objects = not is_null.all() and np.asarray(column.slice(is_null.argmin(), 1)).dtype.kind == "O"
     if has_objects:
         # Arrow deduplicates strings and decimals without creating a Python object for each cell.
-        whole = others.combine_chunks() if isinstance(others, arrow.ChunkedArray) else others
         with suppress(NotImplementedError):
-            encoded = whole.dictionary_encode()
-            return _with_nulls(column.is_null(), _arrow_values(arrow, encoded.dictionary), np.asarray(encoded.indices))
-    return _with_nulls(column.is_null(), *_encoded(others))
+            encoded = column.dictionary_encode()
+            whole = encoded.combine_chunks() if isinstance(encoded, arrow.ChunkedArray) else encoded
+            values = _arrow_values(arrow, whole.dictionary)
+            codes = np.asarray(whole.indices.fill_null(0)).astype(np.min_scalar_type(len(values)))
+            return Cells(values, codes, is_null | _empty_rows(values, codes))
+    return _with_nulls(is_null, *_encoded(column.drop_null()))
 
 
 def _arrow_values(arrow: ModuleType, array: Any) -> Array:
@@ -112,8 +114,11 @@ def _with_nulls(null_mask: Any, values: Array, codes: Array | None) -> Cells:
 
 
 def _empty_rows(values: Array, codes: Array | None) -> Array:
-    is_empty: Array = values != values if codes is None else _are_empty(values)[codes]  # noqa: PLR0124 - NaN and NaT
-    return is_empty
+    if codes is None:
+        is_empty: Array = values != values  # noqa: PLR0124 - NaN and NaT
+        return is_empty
+    are_empty = _are_empty(values)
+    return are_empty.take(codes) if are_empty.any() else np.zeros(len(codes), bool)
 
 
 def _spread(cells: Array, is_null: Array, filler: Any) -> Array:

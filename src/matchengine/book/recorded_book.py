@@ -123,9 +123,14 @@ class RecordedBook:
             return False
         return all(engine.rule(INSTRUMENT, rule) == own.rule(INSTRUMENT, rule) for rule in Rule)
 
-    def skip(self, records: bytes) -> None:
-        """Execute packed commands whose effects nobody needs."""
-        for batch in _batches(records):
+    def catch_up(self, twin: MatchingEngine, records: memoryview) -> None:
+        """Reach the state of an engine that was this book's twin, and has executed these packed commands since."""
+        open_orders, _, _ = twin.totals()
+        # A copy takes time for each order, and an execution for each command.
+        if len(records) // COMMAND_BYTES > open_orders:
+            self._engine = twin.clone()
+            return
+        for batch in _batches(bytes(records)):
             self._engine.execute(pack_batch(batch), 0)
 
     def play(self, records: bytes) -> Outcome | None:

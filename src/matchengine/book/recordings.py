@@ -8,6 +8,7 @@ it makes no difference where a table is cut.
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from itertools import batched
 from typing import Final
 
@@ -51,48 +52,49 @@ def _busiest(accounts: Array, known: Mapping[int, RecordedBook | None]) -> int:
     return int(values[counts.argmax()])
 
 
-def recorded_account(rows: Rows) -> int | None:
-    """The account of the recording among the rows, if there is one."""
+@contextmanager
+def with_effects(rows: Rows, engine: MatchingEngine, known: dict[int, RecordedBook | None]) -> Iterator[Rows]:
+    """Yield the rows with their ``effects``, for ``engine`` to execute.  Then ``known`` has the recording's orders."""
     if rows.is_recorded is None or not rows.is_recorded.any():
-        return None
-    return int(rows.commands["account"][rows.is_recorded.argmax()])
-
-
-def play_alone(
-    rows: Rows, account: int, engine: MatchingEngine, known: dict[int, RecordedBook | None]
-) -> tuple[Rows, RecordedBook | None]:
-    """Find the rows' ``effects``, and return the rows with them and the recording's own book after them.
-
-    The book is None if the rows prove to be no recording of market data.  It is taken out of ``known``, because it is
-    ahead of ``engine`` until that has executed the rows too.
-    """
-    is_first = account not in known
-    book = known.get(account)
+        yield rows
+        return
+    first = rows.commands[rows.is_recorded.argmax()]
+    account = int(first["account"])
+    if account in known:
+        book = known[account]
+    else:
+        # Before the clear that begins the first recording, all orders are the user's, whatever their account is.
+        is_clear = first["type"] == CommandType.CANCEL_ALL.value
+        book = RecordedBook.with_orders(account, () if is_clear else _earlier_orders(engine, account))
+    # Ctrl-C would leave the two books at different rows.
     known[account] = None
-    begins_with_clear = rows.commands["type"][rows.is_recorded.argmax()] == CommandType.CANCEL_ALL.value
-    if is_first and begins_with_clear:
-        # All orders so far are the user's, whatever their account is.
-        book = RecordedBook.with_orders(account, ())
-    if book and (played := _play(rows, book, engine)) is not None:
-        return played, book
-    # The rows do not continue a recording that is known, as after Ctrl-C, or if the user has cancelled its orders.
-    book = RecordedBook.with_orders(account, _earlier_orders(engine, account))
-    if book and (played := _play(rows, book, engine)) is not None:
-        return played, book
-    return structs.replace(rows, is_recorded=None, effects=None), None
+    as_they_are = structs.replace(rows, is_recorded=None, effects=None)
+    if book and rows.is_recorded.all() and book.is_twin_of(engine):
+        yield as_they_are
+        book.catch_up(engine, rows.commands.view(np.uint8).data)
+        known[account] = book
+        return
+    played = _play(rows, book, engine)
+    if played is None:
+        # The rows do not continue a known recording, as after Ctrl-C, or if the user has cancelled its orders.
+        book = RecordedBook.with_orders(account, _earlier_orders(engine, account))
+        played = _play(rows, book, engine)
+    if played is None:
+        yield as_they_are
+    else:
+        yield played
+        known[account] = book
 
 
-def _play(rows: Rows, book: RecordedBook, engine: MatchingEngine) -> Rows | None:
-    starts = range(0, len(rows), _PART_ROWS)
-    if rows.is_recorded.all() and book.is_twin_of(engine):
-        for start in starts:
-            book.skip(rows.commands[start : start + _PART_ROWS].tobytes())
-        return structs.replace(rows, is_recorded=None, effects=None)
+def _play(rows: Rows, book: RecordedBook | None, engine: MatchingEngine) -> Rows | None:
+    """The rows with the effects that they have in the book; None if they prove to be no recording of market data."""
+    if book is None:
+        return None
     # Pro-rata matching gives the fills to other orders on purpose.
     wanted = Clear if engine.rule(INSTRUMENT, Rule.PRO_RATA) else (Clear, Execution, Move)
     is_recorded = rows.is_recorded.copy()
     effects: dict[int, Effect] = {}
-    for start in starts:
+    for start in range(0, len(rows), _PART_ROWS):
         places = np.flatnonzero(is_recorded[start : start + _PART_ROWS]) + start
         outcome = book.play(rows.commands.take(places).tobytes())
         if outcome is None:

@@ -12,7 +12,7 @@ from matchengine.book import clock
 from matchengine.book.commands import INSTRUMENT
 from matchengine.book.core import Core
 from matchengine.book.plain_answers import Decoder
-from matchengine.book.plain_rows import DepthWriter, RowRunner
+from matchengine.book.plain_rows import RowRunner
 from matchengine.book.recorded_book import RECORDING_COLUMNS
 from matchengine.book.records import Replay
 from matchengine.book.reports import stop_stated_in
@@ -28,7 +28,7 @@ with needs_extra("data"):
 
     from matchengine.book.cells import Array
     from matchengine.book.depth_arrays import empty_depth, parse_levels
-    from matchengine.book.recordings import RecordingRunner, as_recording, play_alone, recorded_account
+    from matchengine.book.recordings import RecordingRunner, as_recording, with_effects
     from matchengine.book.rows import REPORT, Rows, parse_rows, steps_of
     from matchengine.book.tables import Table, is_table
 
@@ -74,7 +74,10 @@ class Replayer:
             depth = empty_depth((len(rows), width))
             writer = loops.DepthWriter(self._engine, self._prices, self._quantities, depth, width)
         runner = loops.RowRunner(self._engine, self._named(rows.commands), rows.times, rows.attributes, writer)
-        outcomes = self._execute_recording(runner, rows, writer)
+        with with_effects(rows, self._engine, self._core.recorded) as played:
+            if played.effects:
+                runner = RecordingRunner(self._engine, played, runner, writer)
+            outcomes = self._execute(runner, played)
         if stop_time is not None and (reports := self._advance_to(stop_time, len(rows), outcomes)):
             outcomes.add(reports)
         trades = outcomes.trades(np.append(rows.times, self._engine.time), self._prices, self._quantities)
@@ -110,18 +113,6 @@ class Replayer:
         if len(first) and first.times[0] < now:
             raise ValueError(f"time[0]: {first.times[0]} is before the book's time by then, {now}")
         return first
-
-    def _execute_recording(self, runner: Any, rows: Rows, writer: DepthWriter | None) -> _Outcomes:
-        """Execute the rows, and keep the recording among them, if there is one, on its course."""
-        account = recorded_account(rows)
-        if account is None:
-            return self._execute(runner, rows)
-        rows, recorded = play_alone(rows, account, self._engine, self._core.recorded)
-        if rows.effects:
-            runner = RecordingRunner(self._engine, rows, runner, writer)
-        outcomes = self._execute(runner, rows)
-        self._core.recorded[account] = recorded
-        return outcomes
 
     def _execute(self, runner: RowRunner, rows: Rows) -> _Outcomes:
         outcomes = _Outcomes(rows, self._decoder)
