@@ -1,5 +1,6 @@
 """Once own orders have left a replayed recording, the book is the recorded one, apart from what they took."""
 
+import copy
 import pickle
 import random
 from collections import Counter
@@ -52,6 +53,10 @@ def recording(write, directory, *seconds):
 
 def recorded_orders(book):
     return {order.cl_ord_id - 1: order.remaining for order in book.open_orders(account=0)}
+
+
+def pickled(value):
+    return pickle.loads(pickle.dumps(value))
 
 
 def fills(replay):
@@ -134,7 +139,7 @@ def test_an_expired_own_order_does_not_let_an_execution_move_on(tmp_path):
     rest = book.replay(recording(lobster, tmp_path, [("fill", 1, 10)]), until=SECOND_NS).rest
     book.market(BUY, 10, account=1)
     book.limit(SELL, 5, 9, account=1, expire_time=SECOND_NS + 1)
-    assert not fills(book.replay(pickle.loads(pickle.dumps(rest))))
+    assert not fills(book.replay(pickled(rest)))
 
 
 def test_an_own_iceberg_does_not_let_an_execution_move_on(tmp_path):
@@ -152,6 +157,54 @@ def test_a_table_that_is_cut_by_hand_leaves_no_dead_order(tmp_path):
     book.replay(table[:4])
     book.limit(SELL, 7, 9, account=1)
     assert (fills(book.replay(table[4:])), recorded_orders(book)) == ({"own": 7, 1: 7}, {2: 6, 3: 10})
+
+
+@pytest.mark.parametrize(
+    "keep", [lambda book: book, copy.copy, copy.deepcopy, pickled], ids=["same", "copy", "deep", "pickle"]
+)
+@pytest.mark.parametrize("case", CASES | MOVES)
+def test_a_cut_table_gives_what_the_rest_gives(tmp_path, case, keep):
+    own_orders, seconds, traded, left = (CASES | MOVES)[case]
+    table = recording(databento, tmp_path, *seconds)
+    book = OrderBook()
+    book.replay(table[:3])
+    for order in own_orders:
+        book.limit(*order, account=1)
+    found = Counter()
+    for row in range(3, len(table)):
+        book = keep(book)
+        replay = book.replay(table[row : row + 1])
+        found += fills(replay)
+        assert not replay.rejections
+    assert (found, recorded_orders(book)) == (traded, left)
+
+
+def test_a_copy_does_not_follow_the_recording_of_its_original(tmp_path):
+    table = recording(lobster, tmp_path, SWEEP)
+    book = OrderBook()
+    book.replay(table[:4])
+    book.limit(SELL, 14, 9, account=1)
+    for each in (book, book.copy()):
+        assert (fills(each.replay(table[4:])), recorded_orders(each)) == ({"own": 14}, {2: 6, 3: 10})
+
+
+def test_a_part_with_mostly_own_rows_continues_the_recording(tmp_path):
+    rows = [row | {"account": 0} for row in recording(lobster, tmp_path, SWEEP).to_pylist()]
+    own = [rows[3] | {"account": 1, "cl_ord_id": name, "price": 9, "quantity": 7} for name in (1, 2)]
+    book = OrderBook()
+    book.replay(pa.Table.from_pylist(rows[:4]))
+    book.replay(pa.Table.from_pylist([*own, rows[4]]))
+    assert recorded_orders(book) == {2: 6, 3: 10}
+
+
+def test_a_recording_begins_anew_after_the_user_has_cancelled_its_orders():
+    book = OrderBook()
+    book.replay(like_a_recording(side=[SELL], quantity=5, price=50, cl_ord_id=1))
+    book.cancel_all(account=0)
+    book.limit(SELL, 5, 99, account=1)
+    orders = {"side": [BUY, SELL, BUY], "quantity": 5, "price": [98, 100, 100], "cl_ord_id": [2, 3, 4]}
+    book.replay(like_a_recording(**orders, time_in_force=["gtc", "gtc", "ioc"]))
+    assert (book.best_bid, book.best_ask) == (98, None)
 
 
 def test_own_rows_may_be_in_the_table(tmp_path):
@@ -235,6 +288,26 @@ def test_a_market_maker_leaves_the_best_prices_of_a_real_day(shared_data):
                 book.limit(side, 100, price, account=1)
     assert len(is_right) > 60
     assert np.mean(is_right) >= 0.98
+
+
+@pytest.mark.ci
+def test_the_parts_of_a_real_day_give_the_trades_of_its_rests(shared_data):
+    table = amazon(shared_data)
+    times = table["time"].to_numpy()
+    chance = random.Random(2)
+    by_rest = OrderBook()
+    by_parts = OrderBook()
+    rest = table
+    for until in range(times[0], times[-1], 30 * SECOND_NS):
+        first = len(table) - len(rest)
+        wanted = by_rest.replay(rest, until=until)
+        rest = wanted.rest
+        found = by_parts.replay(table[first : len(table) - len(rest)], until=until)
+        np.testing.assert_equal(found.trades, wanted.trades)
+        assert not found.rejections
+        side = chance.choice([BUY, SELL])
+        for book in (by_rest, by_parts):
+            book.market(side, 150, account=1)
 
 
 @pytest.mark.ci

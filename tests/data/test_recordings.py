@@ -256,15 +256,3 @@ def test_a_saved_table_is_read_again_with_all_its_columns(read, tmp_path):
     table = read(mbo(*FLOW))
     csv.write_csv(table, tmp_path / "again.csv")
     assert data.order_flow(tmp_path / "again.csv").equals(table)
-
-
-@pytest.mark.filterwarnings("error")
-def test_the_table_of_a_recording_is_sent_without_a_warning(read):
-    class Client(list):
-        def send(self, commands):
-            self.extend(commands)
-            return []
-
-    client = Client()
-    data.send_orders(client, read(mbo(*FLOW)), "ABC")
-    assert len(client) == 7

@@ -14,11 +14,11 @@ from matchengine.exchange.codec import (
     MAX_COMMANDS,
     CommandRecord,
     Definition,
+    command_at,
     command_types,
     pack_batch,
     pack_definition,
     unpack_answer,
-    unpack_commands,
 )
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -28,7 +28,9 @@ from matchengine.exchange.types import CommandType, ExecType, OrderFlag, OrdType
 RECORDING_COLUMNS: Final = ("time", "message", "unexplained")
 _MOVE_FLAGS: Final = int(OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE)
 _BATCH_BYTES: Final = MAX_COMMANDS * COMMAND_BYTES
-_REJECTIONS: Final = frozenset({ExecType.REJECTED, ExecType.CANCEL_REJECTED})
+#: Plain integers, because each report is compared with them.
+_TRADE: Final = ExecType.TRADE.value
+_REJECTIONS: Final = frozenset({ExecType.REJECTED.value, ExecType.CANCEL_REJECTED.value})
 
 
 class Execution(NamedTuple):
@@ -146,7 +148,7 @@ class RecordedBook:
 
     def _play_batch(self, batch: bytes, first: int, outcome: Outcome) -> bool:
         account = self._account
-        types = command_types(batch)
+        clears = {*_positions(batch, CommandType.CANCEL_ALL)}
         moves = dict(_moves(batch))
         moved = (self._engine.order(account, name) for name in moves.values())
         open_lots = {order.order_id: order.leaves_qty for order in moved if order}
@@ -158,10 +160,10 @@ class RecordedBook:
             if kind in _REJECTIONS:
                 outcome.rejected.append(first + at)
                 continue
-            if kind == ExecType.TRADE:
+            if kind == _TRADE:
                 maker = next(reports)
                 open_lots[maker.order_id] = maker.leaves_qty
-                if _is_incoming(_command_at(batch, at)):
+                if _is_incoming(command_at(batch, at)):
                     execution = effects.setdefault(first + at, Execution(account, {}, {}))
                     execution.fills[maker.cl_ord_id] = maker.last_qty
                     execution.left[maker.cl_ord_id] = maker.leaves_qty
@@ -169,7 +171,7 @@ class RecordedBook:
                     return False
             elif at in moves:
                 effects[first + at] = Move(account, report.cl_ord_id, report.side, open_lots[report.order_id])
-            elif types[at] == CommandType.CANCEL_ALL:
+            elif at in clears:
                 clear = effects.setdefault(first + at, Clear(account, []))
                 # The last report only counts the orders.
                 if kind == ExecType.CANCELED:
@@ -198,20 +200,21 @@ def _batches(records: bytes) -> Iterator[bytes]:
     return (records[start : start + _BATCH_BYTES] for start in range(0, len(records), _BATCH_BYTES))
 
 
-def _command_at(batch: bytes, at: int) -> CommandRecord:
-    return next(unpack_commands(batch[at * COMMAND_BYTES : (at + 1) * COMMAND_BYTES]))
-
-
 def _is_incoming(command: CommandRecord) -> bool:
     is_limit = command.type == CommandType.NEW and command.ord_type == OrdType.LIMIT
     return is_limit and command.time_in_force == TimeInForce.IOC
 
 
-def _moves(batch: bytes) -> Iterator[tuple[int, int]]:
-    """The position and the client id of each replace that sets an order's price and open quantity."""
+def _positions(batch: bytes, kind: CommandType) -> Iterator[int]:
     types = command_types(batch)
     at = -1
-    while (at := types.find(CommandType.REPLACE, at + 1)) >= 0:
-        command = _command_at(batch, at)
+    while (at := types.find(kind, at + 1)) >= 0:
+        yield at
+
+
+def _moves(batch: bytes) -> Iterator[tuple[int, int]]:
+    """The position and the client id of each replace that sets an order's price and open quantity."""
+    for at in _positions(batch, CommandType.REPLACE):
+        command = command_at(batch, at)
         if command.flags == _MOVE_FLAGS and not command.cl_ord_id:
             yield at, command.orig_cl_ord_id

@@ -143,6 +143,7 @@ class RecordingRunner:
         self._rows = rows
         self._runner = runner
         self._writer = writer
+        self._times = memoryview(rows.times)
         self._effect_rows = [*rows.effects]
         self.add_texts = runner.add_texts
 
@@ -154,7 +155,7 @@ class RecordingRunner:
             if start < row:
                 reports += self._runner.run(start, row)
             # The clock must reach the row's time even if nothing is left of the row.
-            reports += self._runner.advance_to(int(self._rows.times[row]), row)
+            reports += self._runner.advance_to(self._times[row], row)
             reports += self._apply(row, self._rows.effects[row])
             start = row + 1
         if start < end:

@@ -376,6 +376,12 @@ def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
     return (command for command, _ in split_commands(records))
 
 
+def command_at(records: bytes, position: int) -> CommandRecord:
+    """The command at a position, among commands that have one record each."""
+    kind, side, how, *others = COMMAND.unpack_from(records, position * COMMAND_BYTES)
+    return CommandRecord(kind, side, how & 15, how >> 4, *others)
+
+
 def split_commands(records: bytes) -> Iterator[tuple[CommandRecord, bytes]]:
     """Like :func:`unpack_commands`, but pairs each command with the bytes of its records."""
     attributes = conditions = futures = None

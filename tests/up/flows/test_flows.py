@@ -175,6 +175,34 @@ async def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tm
     assert "BTCUSD: the recording has ended" in founder.events[0].text
 
 
+@pytest.mark.parametrize("form", ["csv", "lobster"])
+async def test_recorded_orders_lose_the_fills_that_a_user_gets_after_a_restart(tmp_path, form):
+    founder = Founder(tmp_path)
+    day = tmp_path / "day"
+    day.mkdir()
+    if form == "csv":
+        rows = ["new,1,sell,900,1,gtc", "new,2,sell,900,3,gtc", "new,3,buy,900,2,ioc"]
+        header = "action,cl_ord_id,side,price,quantity,time_in_force,time,message,unexplained"
+        (day / "orders.csv").write_text("\n".join([header, *(f"{row},1,1,0" for row in rows)]))
+    else:
+        events = ["1,1,1,1", "1.01,1,2,3", "1.02,4,1,1", "1.02,4,2,1"]
+        (day / "X_message_1.csv").write_text("\n".join(f"{event},9000000,-1" for event in events))
+        (day / "X_orderbook_1.csv").write_text("\n".join(f"9000000,{size},-9999999999,0" for size in (1, 4, 3, 2)))
+
+    async def play(seconds):
+        recording = read_recorded_flow(day / "orders.csv" if form == "csv" else day, form)
+        return await founder.turn(RecordedOrders("BTCUSD", recording, 1, tmp_path / "played", print), seconds)
+
+    async with founder.running() as (client, reader):
+        assert await play(0.015) == []
+        assert (tmp_path / "played").read_text() == "2"
+        await client.deposit(1, "BTC", "2")
+        await client.new_order("BTCUSD", SELL, "2", "899", cl_ord_id=1)
+        assert await play(1) == []
+        (ask,) = (await reader.depth("BTCUSD")).asks
+        assert (Decimal(ask.price), Decimal(ask.quantity), ask.orders) == (900, 2, 1)
+
+
 @pytest.mark.ci
 async def test_the_engine_and_grpc_show_the_same_market_and_move_it_alike(tmp_path):
     founder = Founder(tmp_path)
