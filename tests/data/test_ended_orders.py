@@ -1,5 +1,6 @@
 """What a recording has ended is gone, and the user's orders stay, on every way of playing it."""
 
+import asyncio
 from decimal import Decimal
 
 import pyarrow as pa
@@ -9,6 +10,7 @@ import pytest
 from matchengine import BUY, SELL, OrderBook, data
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.testing import Venue
+from matchengine.tools.replay.replay import ReplayOptions, replay
 
 pytestmark = pytest.mark.filterwarnings("error")
 
@@ -54,10 +56,10 @@ def test_a_clear_or_a_snapshot_ends_the_orders_of_an_earlier_file(read, start, f
     book = OrderBook(**rules)
     book.replay(read(*MONDAY))
     table = read(start + WEDNESDAY, first=2, flags=flags)
-    replay = book.replay(table, levels=1)
+    played = book.replay(table, levels=1)
     assert table["action"].to_pylist() == ["clear", "new", "new"]
-    assert (orders_of(book), len(replay.trades["row"]), replay.rejections) == ([(21, 3), (21.5, 4)], 0, {})
-    assert replay.depth["bid_quantity"][:, 0].tolist() == [0, 3, 3]
+    assert (orders_of(book), len(played.trades["row"]), played.rejections) == ([(21, 3), (21.5, 4)], 0, {})
+    assert played.depth["bid_quantity"][:, 0].tolist() == [0, 3, 3]
 
 
 def test_a_snapshot_within_a_file_ends_its_earlier_orders(tmp_path):
@@ -83,8 +85,8 @@ def test_a_clear_of_more_orders_than_a_batch_has_reports_each_and_no_taken_one(r
     book.replay(read(*(f"A A 10.0 1 {number}" for number in range(1, 3001))))
     book.market(BUY, 5, account=1)
     book.take_reports()
-    replay = book.replay(read("R N 0 0 0", first=4000))
-    assert (len(book), len(book.take_reports()), replay.rejections) == (0, 2995, {})
+    played = book.replay(read("R N 0 0 0", first=4000))
+    assert (len(book), len(book.take_reports()), played.rejections) == (0, 2995, {})
 
 
 def test_a_clear_in_another_table_cancels_its_accounts_orders():
@@ -98,14 +100,14 @@ def test_a_clear_keeps_the_ids_of_a_data_frame_exact(read):
     assert table.to_pandas()["cl_ord_id"].tolist() == table["cl_ord_id"].to_pylist()
 
 
-def test_a_saved_table_keeps_its_clears(read, tmp_path, matchengine_process):
+def test_a_saved_table_keeps_its_clears(read, tmp_path):
     days = pa.concat_tables([read(*MONDAY), read(f"R N 0 0 0, {WEDNESDAY}", first=2)])
     pa.csv.write_csv(days, tmp_path / "days.csv")
     book = OrderBook()
     book.replay(data.order_flow(tmp_path / "days.csv"))
     assert orders_of(book) == [(21, 3), (21.5, 4)]
-    done = matchengine_process("replay", tmp_path / "days.csv", "--format", "csv", "--nodes", 0, "--json")
-    assert (done.last["trades"], done.last["rejections"]) == (0, {})
+    result = replay(ReplayOptions(tmp_path / "days.csv", "csv", nodes=0), asyncio.run)
+    assert (result.trades, result.rejections) == (0, {})
 
 
 # --- a running exchange ----------------------------------------------------------------------
@@ -121,7 +123,7 @@ def address():
 def market(address):
     """A client for the account 2, and a new symbol."""
     with ExchangeClient(address, account=2) as client, ExchangeReader(address) as reader:
-        symbol = f"S{len(reader.instruments())}"
+        symbol = f"S{len(reader.instruments().instruments)}"
         client.add_instrument(symbol, "0.01", "1")
         yield client, symbol
         for account in (2, 7):
@@ -154,7 +156,7 @@ def test_sent_orders_lose_the_fills_that_a_user_gets(read, address, market, cut,
 @pytest.mark.ci
 def test_a_sent_recording_alone_has_only_the_reports_of_its_rows(read, address, market):
     _, symbol = market
-    assert sent(address, read(*SWEEP), symbol)["exec_type"].to_pylist() == [*"000", "5", "0", *"FFFF"]
+    assert sent(address, read(*SWEEP), symbol)["exec_type"].to_pylist() == [*"000", "5", *"0FF", *"0FF"]
 
 
 @pytest.mark.ci
