@@ -1,5 +1,6 @@
 """Databento's events, crossed books, incomplete files, and files that are not CSV."""
 
+import gzip
 import io
 import re
 
@@ -205,6 +206,7 @@ DBN = b"DBN\x03\xc6\0\0\0" + b"GLBX.MDP3".ljust(198, b"\0")
 BINARY = {
     "dbn": (DBN, r"only Python's data\.order_flow"),
     "dbn.zst": (pa.compress(DBN, "zstd", asbytes=True), r"only Python's data\.order_flow"),
+    "dbn.zst.gz": (gzip.compress(pa.compress(DBN, "zstd", asbytes=True)), "is compressed again; unpack it"),
     "parquet": (parquet(), "is a Parquet file"),
 }
 

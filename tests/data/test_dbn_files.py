@@ -22,6 +22,7 @@ from dbn_files import (
     records_of_csv,
     write_dbn,
 )
+from matchengine import data
 
 vendor = pytest.importorskip(
     "databento_dbn",
@@ -98,3 +99,12 @@ def test_the_vendor_writes_the_same_bytes(tmp_path, version, schema):
 def test_the_vendors_csv_gives_the_records_again(tmp_path, version):
     path = write_dbn(tmp_path / "a.dbn", ORDERS, version=version, symbols=SYMBOLS)
     assert [*records_of_csv(exported(path).splitlines())] == ORDERS
+
+
+def test_the_vendors_csv_gives_the_table_of_the_binary_file(tmp_path, version):
+    orders = [each for each in ORDERS if each.instrument_id == 7]
+    path = write_dbn(tmp_path / "a.dbn", orders, version=version)
+    (tmp_path / "a.csv").write_text(exported(path))
+    table = data.order_flow(path)
+    assert table["action"].to_pylist() == ["clear", "new", "reduce"]
+    assert table == data.order_flow(tmp_path / "a.csv")

@@ -66,6 +66,11 @@ def test_damage_after_a_byte_order_mark_is_refused_with_its_line(saved, data, ca
         read_text(saved(data))
 
 
+def test_zstandard_may_begin_with_the_frame_in_which_pzstd_notes_a_size(saved):
+    frame = zstd.compress(TEXT.encode())
+    assert read_text(saved(b"\x50\x2a\x4d\x18\4\0\0\0" + len(frame).to_bytes(4, "little") + frame)) == TEXT
+
+
 @pytest.mark.parametrize("compress", [*STREAMS, zipped])
 def test_compression_is_known_by_the_content_and_bounded(saved, monkeypatch, compress):
     packed = compress(TEXT.encode())

@@ -6,6 +6,7 @@ from typing import Final
 
 from matchengine.errors import InputError
 from matchengine.readers.files import StreamedFile
+from matchengine.util.user_files import is_packed
 
 #: The name of the format, and a version that is no character of a text.
 _DBN: Final = tuple(b"DBN" + bytes([version]) for version in range(1, 9))
@@ -19,7 +20,9 @@ def is_dbn(head: bytes) -> bool:
 
 
 def check_not_binary(path: Path, head: bytes) -> None:
-    """Raise InputError if unpacked content begins as DBN or Parquet."""
+    """Raise InputError if unpacked content begins as DBN, as Parquet, or as another compressed file."""
+    if is_packed(head):
+        raise InputError(f"{path}: contains a file that is compressed again; unpack it, and name that file")
     if is_dbn(head):
         raise InputError(
             f"{path}: is in Databento's binary format DBN, which only Python's data.order_flow({str(path)!r}) reads"

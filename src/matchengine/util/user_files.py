@@ -34,6 +34,8 @@ _FORMATS: Final[dict[bytes, ModuleType]] = {
     b"BZh": bz2,
     b"\x04\x22\x4d\x18": lz4.frame,
     b"\x28\xb5\x2f\xfd": zstd,
+    # A frame that readers skip, with which pzstd begins its files.
+    b"\x50\x2a\x4d\x18": zstd,
 }
 #: The readers of bzip2 and xz take a damaged later stream for junk, and silently drop it with all that follows.  So
 #: every file gets this last stream, which must arrive.
@@ -76,6 +78,11 @@ def read_bytes(path: str | os.PathLike[str], max_bytes: int | None = None) -> by
         # A pipe cannot go back to its first bytes.
         packed = io.BytesIO(_bounded(file.read, limit))
         return _bounded(_unpacking(packed, stack), limit)
+
+
+def is_packed(data: bytes) -> bool:
+    """Whether the bytes begin as a file that :func:`read_bytes` unpacks."""
+    return data.startswith((_ZIP, *_FORMATS))
 
 
 class UnpackedFile(contextlib.ExitStack):

@@ -85,7 +85,8 @@ def _table(directory: Path, stem: str, required: Sequence[str]) -> TableWithHead
     if path is None:
         raise InputError(
             f"{directory}: contains neither a pair of LOBSTER's files, with message and orderbook in their names as in "
-            f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day"
+            f"AAPL_2012-06-21_34200000_57600000_message_10.csv, nor the {stem}.csv of a rearranged day; "
+            "for a recording in another format, name its file"
         )
     return TableWithHeader.find(TableText.read(path), required)
 
