@@ -13,13 +13,11 @@ cdef class NumberCells
 cdef class CellRows:
     cdef readonly dict places
     cdef object _reader, _judge
-    cdef int64_t _skipped
     cdef Py_ssize_t _width
     cdef bint _lacks_column
     cdef dict _unknown
 
     cpdef NumberCells numbers(self, name, parse)
-    @cython.locals(count=int64_t)
     cpdef int64_t line(self) except? -1
     @cython.locals(cells=list)
     cpdef list next(self)

@@ -47,7 +47,7 @@ class ParsedCells(dict[str, Any]):
 
 
 class CellRows:
-    """The rows of a ``csv.reader`` that begins below ``skipped`` lines.  Each has ``width`` cells.
+    """The rows of a ``csv.reader`` that are not empty.  Each has ``width`` cells.
 
     ``places`` has the place of each column that is read, or -1.  ``judge`` gets the name and the first value of each
     ``unknown`` column.
@@ -56,7 +56,6 @@ class CellRows:
     def __init__(
         self,
         reader: Any,
-        skipped: int,
         width: int,
         places: dict[str, int],
         unknown: dict[int, str],
@@ -64,7 +63,6 @@ class CellRows:
     ) -> None:
         self.places = places
         self._reader = reader
-        self._skipped = skipped
         self._width = width
         self._lacks_column = -1 in places.values()
         self._unknown = unknown
@@ -76,8 +74,8 @@ class CellRows:
 
     def line(self) -> int:
         """The line of the latest row, from 1."""
-        count: int = self._reader.line_num
-        return self._skipped + count
+        line: int = self._reader.line_num
+        return line
 
     def next(self) -> list[str] | None:
         """The cells of the next row that is not empty, or None at the end."""
@@ -122,7 +120,7 @@ class NumberCells:
     def read(self, cells: list[str]) -> int:
         """The value in a row."""
         text = cells[self._place]
-        if text != self._last_text:
+        if text is not self._last_text and text != self._last_text:
             self._last_value = self._value(text)
             self._last_text = text
         return self._last_value

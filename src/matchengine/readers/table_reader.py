@@ -91,7 +91,6 @@ class TableReader(ABC):
         with self._text.csv_reader(self._separator, self._skipped, shows_progress=True) as reader:
             self._rows = CellRows(
                 reader,
-                self._skipped,
                 max(len(self.first), max(places) + 1),
                 dict(zip(columns, places, strict=True)),
                 unknown,
@@ -169,13 +168,12 @@ class TableWithHeader(TableReader):
 
     def skip_subheaders(self) -> None:
         """Pass over the rows that pandas writes below the header for its further levels, such as Ticker,SPY,SPY."""
-        skipped = self._skipped
         # Reading the rows reports the error.
-        with contextlib.suppress(csv.Error), self._text.csv_reader(self._separator, skipped) as rows:
+        with contextlib.suppress(csv.Error), self._text.csv_reader(self._separator, self._skipped) as rows:
             for cells in rows:
                 if not _is_subheader([cell.strip() for cell in cells]):
                     break
-                self._skipped = skipped + rows.line_num
+                self._skipped = rows.line_num
 
     def other_columns(self, read: Collection[str], pattern: re.Pattern[str]) -> list[str]:
         """The columns besides those that are ``read`` in whose :func:`column_key` the pattern is found."""

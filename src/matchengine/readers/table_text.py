@@ -6,17 +6,17 @@ as a whole.  Titles may stand above the table; a row with a number in it is neve
 
 import contextlib
 import csv
-import io
 import re
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from functools import cached_property
-from itertools import chain, islice
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final, NamedTuple, override
 
 from matchengine.errors import InputError
 from matchengine.readers.binary_formats import check_not_binary
 from matchengine.readers.files import PIECE_BYTES, StreamedFile, pieces_of, read_recording
+from matchengine.readers.splitting import lines_of, split
 from matchengine.util.column_names import column_key
 from matchengine.util.user_files import decode_pieces
 
@@ -106,13 +106,11 @@ class TableText:
 
     @contextlib.contextmanager
     def csv_reader(self, separator: str, skipped: int = 0, *, shows_progress: bool = False) -> Iterator[Any]:
-        """The rows below the first ``skipped`` lines, without repetitions of those lines."""
+        """The rows, in which the first ``skipped`` lines and their repetitions are empty."""
         with self._blocks() as blocks:
-            heading = {line.strip() for line in islice(_lines(blocks, ()), skipped)} - {""}
+            heading = {line.strip() for line in islice(lines_of(blocks), skipped)} - {""}
         with self._blocks(shows_progress=shows_progress) as blocks:
-            lines = islice(_lines(blocks, heading), skipped, None)
-            # Without ``strict``, a quote that is never closed would swallow the rows behind it.
-            yield csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
+            yield split((_without(heading, block) for block in blocks), separator)
 
     def decimal_marks(self, separator: str) -> set[str]:
         """The marks of those numbers that have only one reading, such as 12,5."""
@@ -166,17 +164,12 @@ class StreamedText(TableText):
             yield from _decoded(self.path, pieces_of(read))
 
 
-def _lines(blocks: Iterable[str], heading: Collection[str]) -> Iterator[str]:
-    """The lines of the blocks.  An empty line in the place of each line of the heading keeps their count."""
-
-    def lines_of(block: str) -> Iterable[str]:
-        # str.splitlines would also split at characters that are no line ends in CSV.
-        lines = io.StringIO(block, newline="")
-        if any(line in block for line in heading):
-            return ("\n" if line.strip() in heading else line for line in lines)
-        return lines
-
-    return chain.from_iterable(map(lines_of, blocks))
+def _without(heading: Collection[str], block: str) -> str:
+    """The block with a blank line in the place of each line of the heading, which keeps the count of lines."""
+    if not any(line in block for line in heading):
+        return block
+    # Without the space, a carriage return before it and the line feed would be one line end.
+    return "".join(" \n" if line.strip() in heading else line for line in lines_of([block]))
 
 
 def _count_numbers(cells: list[str]) -> int:

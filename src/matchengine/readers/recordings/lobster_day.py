@@ -219,10 +219,11 @@ class _Translator:
             self._add_missing(self._entry.bids, self._bids)
 
     def _remove_surplus(self, known: KnownSide, recorded: RecordedSide) -> None:
-        is_cut = recorded.count == recorded.depth
-        for level in known.levels[:]:
-            if is_cut and level.rank > recorded.ranks[recorded.count - 1]:
-                return
+        visible = len(known.levels)
+        if recorded.count == recorded.depth:
+            last_rank = recorded.ranks[recorded.count - 1]
+            visible = known.levels_before(last_rank) + (known.level_at(last_rank) is not None)
+        for level in known.levels[:visible]:
             surplus = level.total - recorded.size_at(level.rank)
             order = level.last
             while order is not None and surplus > 0:
