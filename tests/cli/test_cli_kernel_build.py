@@ -48,6 +48,14 @@ def test_a_source_counts_only_if_it_is_compiled(checkout):
     assert kernel_build.is_stale()
 
 
+def test_python_counts_if_it_is_compiled_with_its_types(checkout):
+    (checkout / "orders.py").touch()
+    assert not kernel_build.is_stale()
+    (checkout / f"orders{SUFFIX}").touch()
+    os.utime(checkout / f"orders{SUFFIX}", (400, 400))
+    assert kernel_build.is_stale()
+
+
 @pytest.mark.parametrize(
     ("name", "is_importable"), [("kernel.cpython-310-x86_64-linux-gnu.so", False), ("kernel.abi3.so", True)]
 )
