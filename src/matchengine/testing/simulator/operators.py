@@ -9,10 +9,11 @@ from typing import Final, NamedTuple
 
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.contracts.backend import Failure, Outcome
+from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.quorum import majority
-from matchengine.replication.raft.types import NO_DEBT, Configuration, ServerId
+from matchengine.replication.raft.types import NO_DEBT, Configuration, EntryType, ServerId
 from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.cluster import Cluster
@@ -296,14 +297,25 @@ class Operator:
         """Whether every configuration that is or may come into force keeps a majority without this disk."""
         losses = self._losses()
         losses.damaged.add(host.id)
-        return _all_survive(self._in_play(), losses)
+        return _all_survive(self._in_play(), losses) and self._can_previous_voters_answer(losses)
 
     def may_wipe(self, host: SimulatedHost) -> bool:
         """Whether every such configuration bears it that this member starts again with an empty disk."""
         losses = self._losses()
         losses.forgetful.add(host.id)
         losses.witnesses.discard(host.id)
-        return _all_survive(self._in_play(), losses)
+        return _all_survive(self._in_play(), losses) and self._can_previous_voters_answer(losses)
+
+    def _can_previous_voters_answer(self, losses: _Losses) -> bool:
+        """A restarted witness forgets that the last change is committed, so a wiped voter asks the voters before it."""
+        changes = [entry for entry in self._cluster.checkers.seen.committed if entry.type is EntryType.CONFIGURATION]
+        if len(changes) < 2:
+            return True
+        previous = set(decode_configuration(changes[-2].data).voters())
+        if previous.isdisjoint(losses.damaged):
+            return True
+        asked = (previous - {wiped} for wiped in losses.forgetful - losses.damaged)
+        return all(len((others - losses.damaged) & losses.witnesses) >= majority(len(others)) for others in asked)
 
     def _may_change(self, kind: ChangeKind, host: SimulatedHost) -> bool:
         """Whether every configuration that may come into force, this change included, keeps a majority of good disks.
