@@ -70,6 +70,14 @@ def test_the_last_old_voter_that_knows_of_a_new_one_keeps_its_disk(terms, is_uns
 
 
 @pytest.mark.ci
+def test_a_voter_from_before_the_last_change_keeps_its_disk_while_another_is_in_debt(monkeypatch):
+    plan = Plan(seed=6161, steps=15_000, keep=frozenset((9, 10, 20, 21, 26, 33, 58)))
+    assert run(plan).failure is None
+    monkeypatch.setattr(operators.Operator, "_can_previous_voters_answer", lambda *_: True)
+    assert run(plan).failure.invariant == PROGRESS
+
+
+@pytest.mark.ci
 def test_every_situation_occurs_and_every_rule_holds(monkeypatch):
     with_habits(like(plain, forgetful))(monkeypatch)
     counts = Counter()
