@@ -58,7 +58,7 @@ class DeclaredVenue:
         self.first_symbol = ""
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
-        share_calendars([flow.dates for flow in self.candle_flows()], on_event, may_mix_dates=file.up.may_mix_dates)
+        share_calendars([flow.dates for flow in self.candle_flows()], on_event, may_mix_dates=file.up.mixed_dates)
         self._indexes: dict[str, ContractIndex] = {}
         #: Each runs until it is cancelled, or the venue fails.
         self._tasks: list[asyncio.Task[None]] = []

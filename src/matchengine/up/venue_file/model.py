@@ -77,8 +77,8 @@ class UpSettings(msgspec.Struct, frozen=True):
     max_client_connections: int = DEFAULT_LIMITS.max_client_connections
     #: It includes the key ``strict`` of each instrument.
     strict: StrictRules | None = None
-    #: The key ``mixed_dates``.
-    may_mix_dates: bool = False
+    #: Whether files of candles need no common date.
+    mixed_dates: bool = False
 
     @property
     def as_binance(self) -> bool:

@@ -589,5 +589,5 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
     kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
     up = UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)
     connections = table.whole("max_client_connections", 1, MAX_CONNECTIONS, up.max_client_connections)
-    may_mix_dates = table.flag("mixed_dates", False)
-    return replace(up, strict=strict, max_client_connections=connections, may_mix_dates=may_mix_dates, **kept)
+    mixed_dates = table.flag("mixed_dates", False)
+    return replace(up, strict=strict, max_client_connections=connections, mixed_dates=mixed_dates, **kept)
