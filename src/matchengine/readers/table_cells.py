@@ -6,7 +6,7 @@ what it would give.
 
 import re
 from collections.abc import Callable
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 _REMEMBERED: Final = 4096
 _MAX_INT64: Final = 0x7FFF_FFFF_FFFF_FFFF
@@ -16,16 +16,17 @@ _NANOSECOND_DIGITS: Final = 9
 _FRACTION: Final = re.compile(r"(\d[^.]*\.)(\d{1,9})(Z|[+-][\d:]+|)", re.ASCII)
 
 
-class NumberParser(NamedTuple):
+class NumberParser:
     """A parser that takes the bare digits of a number from ``low`` to ``high`` for that number."""
 
-    parse: Callable[[str], int]
-    low: int
-    high: int
+    def __init__(self, parse: Callable[[str], int], low: int, high: int) -> None:
+        self.low = low
+        self.high = high
+        self._parse = parse
 
     def __call__(self, text: str) -> int:
         """The value of a cell."""
-        return self.parse(text)
+        return self._parse(text)
 
 
 class ParsedCells(dict[str, Any]):

@@ -1,12 +1,13 @@
 """The decoded text of a CSV file, and the search for the table in it.
 
-Rules of this file.  Nothing is concluded from bytes that have not been decoded.  The text of a file is never in memory
-as a whole.  Titles may stand above the table; a row with a number in it is never a title.
+Rules of this file.  Nothing is concluded from bytes that have not been decoded.  Titles may stand above the table; a
+row with a number in it is never a title.
 """
 
 import contextlib
 import csv
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from functools import cached_property
 from itertools import islice
@@ -53,24 +54,22 @@ def _decoded(path: Path, pieces: Iterable[bytes]) -> Iterator[str]:
         raise InputError(f"{path}: {error}") from error
 
 
-class TableText:
-    """The ``text`` of the file ``path``."""
+class TableText(ABC):
+    """The text of the file ``path``."""
 
-    def __init__(self, path: Path, text: str) -> None:
+    def __init__(self, path: Path) -> None:
         self.path = path
-        self._text = text
 
     @staticmethod
     def read(path: Path, max_bytes: int | None = None) -> TableText:
         """The text of a file, which may be of any size without ``max_bytes``; raises InputError, also later."""
         if max_bytes is None:
             return StreamedText(StreamedFile(path))
-        return TableText(path, decode_table(path, read_recording(path, max_bytes)))
+        return WholeText(path, decode_table(path, read_recording(path, max_bytes)))
 
-    def _pieces(self, *, shows_progress: bool) -> Generator[str]:  # noqa: ARG002 - only a file takes long
-        for start in range(0, len(self._text), PIECE_BYTES):
-            # Text that was JSON may have lone surrogates.
-            yield self._text[start : start + PIECE_BYTES].encode(errors="replace").decode()
+    @abstractmethod
+    def _pieces(self, *, shows_progress: bool) -> Generator[str]:
+        """The text from its beginning."""
 
     @contextlib.contextmanager
     def _blocks(self, *, shows_progress: bool = False) -> Iterator[Iterator[str]]:
@@ -150,12 +149,26 @@ class TableText:
                         return
 
 
+class WholeText(TableText):
+    """A ``text`` in memory."""
+
+    def __init__(self, path: Path, text: str) -> None:
+        super().__init__(path)
+        self._text = text
+
+    @override
+    def _pieces(self, *, shows_progress: bool) -> Generator[str]:
+        for start in range(0, len(self._text), PIECE_BYTES):
+            # Text that was JSON may have lone surrogates.
+            yield self._text[start : start + PIECE_BYTES].encode(errors="replace").decode()
+
+
 class StreamedText(TableText):
     """The text of a file, which is read anew for each use."""
 
     def __init__(self, file: StreamedFile) -> None:
         check_not_binary(file.path, file.head)
-        super().__init__(file.path, "")
+        super().__init__(file.path)
         self._file = file
 
     @override

@@ -23,6 +23,8 @@ cdef class _Translator:
     cdef void _translate(self, list event)
     @cython.locals(row=Row)
     cdef list _in_matching_order(self, list event)
+    @cython.locals(order=Order)
+    cpdef tuple _priority(self, Row row)
     cdef bint _is_execution(self, Row row) noexcept
     @cython.locals(order=Order)
     cdef str _side_of(self, Row fill)

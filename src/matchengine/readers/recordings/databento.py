@@ -11,7 +11,6 @@ Rules of this file, which ``databento.pxd`` lets Cython compile:
 * A recording that is known to lack rows is refused, unless the caller accepts a partial book.
 """
 
-from collections import Counter
 from typing import Final
 
 from matchengine.readers.recordings.databento_rows import Recording, Row
@@ -97,7 +96,10 @@ class _Translator:
             if len(incoming_sides) == 1:
                 event = [row for row in event if row.action != "F" or self._side_of(row) not in incoming_sides]
         filled = {row.order_id for row in event if row.action == "F"}
-        changes = Counter([row.order_id for row in event if row.action in "ACM"])
+        changes: dict[int, int] = {}
+        for row in event:
+            if row.action in "ACM":
+                changes[row.order_id] = changes.get(row.order_id, 0) + 1
         only_changes = [
             row for row in event if row.action in "CM" and changes[row.order_id] == 1 and row.order_id in self._orders
         ]
@@ -106,7 +108,9 @@ class _Translator:
         moved = {row.order_id for row in cancels + executions}
         announcements = [row for row in event if row.action == "F" and row.order_id in moved]
         others = [row for row in event if row.order_id not in moved]
-        return [*announcements, *cancels, *sorted(executions, key=self._priority), *others]
+        if len(executions) > 1:
+            executions.sort(key=self._priority)
+        return [*announcements, *cancels, *executions, *others]
 
     def _priority(self, row: Row) -> tuple[int, int]:
         order = self._orders[row.order_id]

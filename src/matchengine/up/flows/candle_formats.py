@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from matchengine.errors import InputError
 from matchengine.readers.files import read_recording
 from matchengine.readers.table_reader import TableReader, TableWithHeader, TableWithoutHeader
-from matchengine.readers.table_text import TableText, decode_table
+from matchengine.readers.table_text import WholeText, decode_table
 from matchengine.util.extras import MissingExtraError, needs_extra
 
 #: A year of minutes from Binance has 527,040 lines and about 80 MB.
@@ -54,7 +54,7 @@ class CsvFile(NamedTuple):
 
     def with_header(self, required: Sequence[str]) -> TableWithHeader:
         """The table whose header has these columns; raises InputError."""
-        text = TableText(self.path, self.text)
+        text = WholeText(self.path, self.text)
         return _ConvertedTable.find(text, required, ",") if self.is_converted else TableWithHeader.find(text, required)
 
 
@@ -77,14 +77,14 @@ def open_table(path: Path) -> TableReader:
     _check_length(path, max(file.text.count("\n"), file.text.count("\r")), "lines")
     # Whatever stands above the numbers has to be a header: under unknown names, the order of the columns is unknown.
     if _begins_with_candle(file):
-        return TableWithoutHeader.find(TableText(path, _BINANCE_HEADER.sub("", file.text)))
+        return TableWithoutHeader.find(WholeText(path, _BINANCE_HEADER.sub("", file.text)))
     table = file.with_header(PRICES)
     table.skip_subheaders()
     return table
 
 
 def _begins_with_candle(file: CsvFile) -> bool:
-    _, line, cells = TableText(file.path, file.text).find_numbers()
+    _, line, cells = WholeText(file.path, file.text).find_numbers()
     return line == 1 and len(cells) > len(PRICES) and cells[1][:1].isdigit()
 
 
