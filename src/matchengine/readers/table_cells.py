@@ -5,7 +5,7 @@ what it would give.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 _REMEMBERED: Final = 4096
@@ -80,8 +80,8 @@ class CellRows:
 
     def next(self) -> list[str] | None:
         """The cells of the next row that is not empty, or None at the end."""
-        cells: list[str]
-        for cells in self._reader:
+        rows: Iterator[list[str]] = self._reader
+        for cells in rows:
             if not _has_text(cells):
                 continue
             # Also if the surplus cells are empty: a comma within a number moves the cells behind it.

@@ -13,9 +13,10 @@ cdef int64_t _MAGIC_BITS, _NO_PRICE, _MAX_TIME_NS, _SIGN_BIT, _WORD_VALUES
 @cython.final
 cdef class _Letters:
     cdef object _parsed
-    cdef uint32_t[::1] _codes
+    cdef list _known
 
-    cdef int code(self, Py_ssize_t byte) except -1
+    @cython.locals(known=str)
+    cdef Py_UCS4 letter(self, Py_ssize_t byte) except *
 
 
 cdef class DbnRecording(Recording):

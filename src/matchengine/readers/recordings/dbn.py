@@ -4,7 +4,6 @@ After the metadata come records of any types, each of which begins with its leng
 of the schema ``mbo`` are read.  The metadata may repeat, as in files that were joined.
 """
 
-from array import array
 from collections.abc import Mapping
 from typing import Final
 
@@ -121,8 +120,8 @@ class DbnRecording(Recording):
         row.time_ns = self._unsigned_at(start + _TS_RECV, _MAX_TIME_NS, self._times)
         row.event_time = self._signed_at(start + _TS_EVENT)
         row.sequence = self._words[start + _SEQUENCE]
-        row.action = chr(self._actions.code(codes >> 16 & 0xFF))
-        row.side = chr(self._sides.code(codes >> 24))
+        row.action = self._actions.letter(codes >> 16 & 0xFF)
+        row.side = self._sides.letter(codes >> 24)
         row.price = self._signed_at(start + _PRICE)
         row.has_price = row.price != _NO_PRICE
         row.quantity = self._words[start + _SIZE]
@@ -155,13 +154,14 @@ class DbnRecording(Recording):
 
 
 class _Letters:
-    """The codes of a column's letters, by the byte that stands for them."""
+    """The letters of a column, by the byte that stands for them."""
 
     def __init__(self, parsed: ParsedCells) -> None:
         self._parsed = parsed
-        self._codes = array("I", [0]) * 256
+        self._known = [""] * 256
 
-    def code(self, byte: int) -> int:
-        if not self._codes[byte]:
-            self._codes[byte] = self._parsed[chr(byte)]
-        return self._codes[byte]
+    def letter(self, byte: int) -> str:
+        known = self._known[byte]
+        if not known:
+            known = self._known[byte] = chr(self._parsed[chr(byte)])
+        return known
