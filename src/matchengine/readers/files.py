@@ -31,11 +31,11 @@ class StreamedFile:
     @cached_property
     def head(self) -> bytes:
         """The first bytes of the unpacked content, which tell its format."""
-        with self.open(shows_progress=False) as read:
+        with self.reading(shows_progress=False) as read:
             return read(_HEAD_BYTES)
 
     @contextmanager
-    def open(self, *, shows_progress: bool = True) -> Iterator[Read]:
+    def reading(self, *, shows_progress: bool = True) -> Iterator[Read]:
         """The function that reads the unpacked content from its beginning."""
         if self._content is not None:
             yield io.BytesIO(self._content).read

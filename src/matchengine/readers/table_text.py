@@ -173,7 +173,7 @@ class StreamedText(TableText):
 
     @override
     def _pieces(self, *, shows_progress: bool) -> Generator[str]:
-        with self._file.open(shows_progress=shows_progress) as read:
+        with self._file.reading(shows_progress=shows_progress) as read:
             yield from _decoded(self.path, pieces_of(read))
 
 

@@ -72,7 +72,7 @@ class DbnRecording(Recording):
 
     def _read(self, file: StreamedFile) -> None:
         rest = b""
-        with file.open() as read:
+        with file.reading() as read:
             for piece in pieces_of(read):
                 rest = self._take_records(rest + piece)
                 while rest.startswith(_MAGIC):

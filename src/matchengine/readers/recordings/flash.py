@@ -59,7 +59,7 @@ def read_flash(file: StreamedFile) -> FlashRecording:
     types = bytearray()
     commands = io.BytesIO()
     previous = -1
-    with file.open() as read:
+    with file.reading() as read:
         count = _count_in_header(file.path, read(HEADER.size))
         size = HEADER.size
         while piece := read(_RECORDS_IN_A_READ * RECORD.size):
