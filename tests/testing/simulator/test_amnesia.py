@@ -21,7 +21,16 @@ from matchengine.replication.raft.types import (
     Restored,
     Server,
 )
-from matchengine.testing.simulator import ExchangeWorkload, Fault, InvariantError, Plan, amnesia, run, strangers
+from matchengine.testing.simulator import (
+    ExchangeWorkload,
+    Fault,
+    InvariantError,
+    Plan,
+    amnesia,
+    operators,
+    run,
+    strangers,
+)
 from matchengine.testing.simulator.amnesia import Situation
 from matchengine.testing.simulator.faults import ALL
 from matchengine.testing.simulator.host import End
