@@ -1398,16 +1398,20 @@ class LifetimeLimit(_message.Message):
     def __init__(self, resource: _Optional[str] = ..., used: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class InstrumentsRequest(_message.Message):
-    __slots__ = ("with_sequences", "listed_only", "symbol", "index_only")
+    __slots__ = ("with_sequences", "listed_only", "symbol", "index_only", "with_redeemed", "after_instrument")
     WITH_SEQUENCES_FIELD_NUMBER: _ClassVar[int]
     LISTED_ONLY_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     INDEX_ONLY_FIELD_NUMBER: _ClassVar[int]
+    WITH_REDEEMED_FIELD_NUMBER: _ClassVar[int]
+    AFTER_INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
     with_sequences: bool
     listed_only: bool
     symbol: str
     index_only: bool
-    def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ...) -> None: ...
+    with_redeemed: bool
+    after_instrument: int
+    def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ..., with_redeemed: _Optional[bool] = ..., after_instrument: _Optional[int] = ...) -> None: ...
 
 class InstrumentsResponse(_message.Message):
     __slots__ = ("instruments", "index", "sequences")
@@ -1532,16 +1536,18 @@ class OrderResponse(_message.Message):
     def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., filtered: _Optional[bool] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
-    __slots__ = ("account", "after_order_id", "trader", "packed")
+    __slots__ = ("account", "after_order_id", "trader", "packed", "symbol")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
     account: int
     after_order_id: int
     trader: str
     packed: bool
-    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ..., trader: _Optional[str] = ..., packed: _Optional[bool] = ...) -> None: ...
+    symbol: str
+    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ..., trader: _Optional[str] = ..., packed: _Optional[bool] = ..., symbol: _Optional[str] = ...) -> None: ...
 
 class OpenOrdersResponse(_message.Message):
     __slots__ = ("orders", "more", "sequence", "index", "packed")
