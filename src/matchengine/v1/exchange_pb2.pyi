@@ -1398,30 +1398,66 @@ class LifetimeLimit(_message.Message):
     def __init__(self, resource: _Optional[str] = ..., used: _Optional[int] = ..., limit: _Optional[int] = ...) -> None: ...
 
 class InstrumentsRequest(_message.Message):
-    __slots__ = ("with_sequences", "listed_only", "symbol", "index_only", "with_redeemed", "after_instrument")
+    __slots__ = ("with_sequences", "listed_only", "symbol", "index_only", "with_redeemed", "after_instrument", "markets")
     WITH_SEQUENCES_FIELD_NUMBER: _ClassVar[int]
     LISTED_ONLY_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     INDEX_ONLY_FIELD_NUMBER: _ClassVar[int]
     WITH_REDEEMED_FIELD_NUMBER: _ClassVar[int]
     AFTER_INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
+    MARKETS_FIELD_NUMBER: _ClassVar[int]
     with_sequences: bool
     listed_only: bool
     symbol: str
     index_only: bool
     with_redeemed: bool
     after_instrument: int
-    def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ..., with_redeemed: _Optional[bool] = ..., after_instrument: _Optional[int] = ...) -> None: ...
+    markets: MarketQuery
+    def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ..., with_redeemed: _Optional[bool] = ..., after_instrument: _Optional[int] = ..., markets: _Optional[_Union[MarketQuery, _Mapping]] = ...) -> None: ...
+
+class MarketQuery(_message.Message):
+    __slots__ = ("known_listing", "symbols", "with_statuses", "with_books", "with_contracts", "window_start")
+    KNOWN_LISTING_FIELD_NUMBER: _ClassVar[int]
+    SYMBOLS_FIELD_NUMBER: _ClassVar[int]
+    WITH_STATUSES_FIELD_NUMBER: _ClassVar[int]
+    WITH_BOOKS_FIELD_NUMBER: _ClassVar[int]
+    WITH_CONTRACTS_FIELD_NUMBER: _ClassVar[int]
+    WINDOW_START_FIELD_NUMBER: _ClassVar[int]
+    known_listing: bytes
+    symbols: _containers.RepeatedScalarFieldContainer[str]
+    with_statuses: bool
+    with_books: bool
+    with_contracts: bool
+    window_start: int
+    def __init__(self, known_listing: _Optional[bytes] = ..., symbols: _Optional[_Iterable[str]] = ..., with_statuses: _Optional[bool] = ..., with_books: _Optional[bool] = ..., with_contracts: _Optional[bool] = ..., window_start: _Optional[int] = ...) -> None: ...
+
+class MarketRows(_message.Message):
+    __slots__ = ("listing", "statuses", "books", "contracts", "windows", "sequences")
+    LISTING_FIELD_NUMBER: _ClassVar[int]
+    STATUSES_FIELD_NUMBER: _ClassVar[int]
+    BOOKS_FIELD_NUMBER: _ClassVar[int]
+    CONTRACTS_FIELD_NUMBER: _ClassVar[int]
+    WINDOWS_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCES_FIELD_NUMBER: _ClassVar[int]
+    listing: bytes
+    statuses: _containers.RepeatedScalarFieldContainer[bytes]
+    books: _containers.RepeatedScalarFieldContainer[bytes]
+    contracts: _containers.RepeatedScalarFieldContainer[bytes]
+    windows: _containers.RepeatedScalarFieldContainer[bytes]
+    sequences: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, listing: _Optional[bytes] = ..., statuses: _Optional[_Iterable[bytes]] = ..., books: _Optional[_Iterable[bytes]] = ..., contracts: _Optional[_Iterable[bytes]] = ..., windows: _Optional[_Iterable[bytes]] = ..., sequences: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class InstrumentsResponse(_message.Message):
-    __slots__ = ("instruments", "index", "sequences")
+    __slots__ = ("instruments", "index", "sequences", "markets")
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     SEQUENCES_FIELD_NUMBER: _ClassVar[int]
+    MARKETS_FIELD_NUMBER: _ClassVar[int]
     instruments: _containers.RepeatedCompositeFieldContainer[Instrument]
     index: int
     sequences: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., index: _Optional[int] = ..., sequences: _Optional[_Iterable[int]] = ...) -> None: ...
+    markets: MarketRows
+    def __init__(self, instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., index: _Optional[int] = ..., sequences: _Optional[_Iterable[int]] = ..., markets: _Optional[_Union[MarketRows, _Mapping]] = ...) -> None: ...
 
 class DepthRequest(_message.Message):
     __slots__ = ("symbol", "levels")

@@ -215,6 +215,14 @@ class Candle(_message.Message):
     taker_buy_notional: str
     def __init__(self, time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., close: _Optional[str] = ..., volume: _Optional[str] = ..., notional: _Optional[str] = ..., trades: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., last_trade_id: _Optional[int] = ..., taker_buy_volume: _Optional[str] = ..., taker_buy_notional: _Optional[str] = ...) -> None: ...
 
+class TradeWindow(_message.Message):
+    __slots__ = ("sums", "last")
+    SUMS_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    sums: Candle
+    last: _exchange_pb2.Trade
+    def __init__(self, sums: _Optional[_Union[Candle, _Mapping]] = ..., last: _Optional[_Union[_exchange_pb2.Trade, _Mapping]] = ...) -> None: ...
+
 class CandlePage(_message.Message):
     __slots__ = ("candles", "next", "more", "complete_since", "index", "has_loss")
     CANDLES_FIELD_NUMBER: _ClassVar[int]
