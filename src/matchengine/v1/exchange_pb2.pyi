@@ -1868,34 +1868,46 @@ class ManyReportsResponse(_message.Message):
     def __init__(self, parts: _Optional[_Iterable[_Union[ManyReportsResponse.Part, _Mapping]]] = ..., run: _Optional[_Union[PackedReports, _Mapping]] = ..., numbers: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ExecutionsRequest(_message.Message):
-    __slots__ = ("account", "first", "limit", "all", "trader")
+    __slots__ = ("account", "first", "limit", "all", "trader", "packed")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     account: int
     first: int
     limit: int
     all: bool
     trader: str
-    def __init__(self, account: _Optional[int] = ..., first: _Optional[int] = ..., limit: _Optional[int] = ..., all: _Optional[bool] = ..., trader: _Optional[str] = ...) -> None: ...
+    packed: bool
+    def __init__(self, account: _Optional[int] = ..., first: _Optional[int] = ..., limit: _Optional[int] = ..., all: _Optional[bool] = ..., trader: _Optional[str] = ..., packed: _Optional[bool] = ...) -> None: ...
+
+class PackedExecutions(_message.Message):
+    __slots__ = ("reports", "busted_trade_ids")
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
+    BUSTED_TRADE_IDS_FIELD_NUMBER: _ClassVar[int]
+    reports: PackedReports
+    busted_trade_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, reports: _Optional[_Union[PackedReports, _Mapping]] = ..., busted_trade_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ExecutionsResponse(_message.Message):
-    __slots__ = ("reports", "next", "more", "known_from", "index", "complete_since")
+    __slots__ = ("reports", "next", "more", "known_from", "index", "complete_since", "packed")
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     KNOWN_FROM_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     reports: _containers.RepeatedCompositeFieldContainer[Report]
     next: int
     more: bool
     known_from: int
     index: int
     complete_since: int
-    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., next: _Optional[int] = ..., more: _Optional[bool] = ..., known_from: _Optional[int] = ..., index: _Optional[int] = ..., complete_since: _Optional[int] = ...) -> None: ...
+    packed: PackedExecutions
+    def __init__(self, reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., next: _Optional[int] = ..., more: _Optional[bool] = ..., known_from: _Optional[int] = ..., index: _Optional[int] = ..., complete_since: _Optional[int] = ..., packed: _Optional[_Union[PackedExecutions, _Mapping]] = ...) -> None: ...
 
 class PartiesRequest(_message.Message):
     __slots__ = ("trade_id",)

@@ -74,7 +74,7 @@ class ReportPage(_message.Message):
     def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ..., packed: _Optional[_Union[_exchange_pb2.PackedReports, _Mapping]] = ..., busted_trade_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class MovementQuery(_message.Message):
-    __slots__ = ("account", "trader", "all_accounts", "asset", "from_time", "to_time", "paging")
+    __slots__ = ("account", "trader", "all_accounts", "asset", "from_time", "to_time", "paging", "packed")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
@@ -82,6 +82,7 @@ class MovementQuery(_message.Message):
     FROM_TIME_FIELD_NUMBER: _ClassVar[int]
     TO_TIME_FIELD_NUMBER: _ClassVar[int]
     PAGING_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     all_accounts: bool
@@ -89,7 +90,8 @@ class MovementQuery(_message.Message):
     from_time: int
     to_time: int
     paging: Paging
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., asset: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+    packed: bool
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., asset: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., packed: _Optional[bool] = ...) -> None: ...
 
 class Movement(_message.Message):
     __slots__ = ("account", "asset", "kind", "amount", "balance", "reserved", "sequence", "index", "exchange_time", "symbol", "order_id", "trade_id", "other_account", "source", "number")
@@ -125,51 +127,84 @@ class Movement(_message.Message):
     number: int
     def __init__(self, account: _Optional[int] = ..., asset: _Optional[str] = ..., kind: _Optional[_Union[_exchange_pb2.ChangeKind, str]] = ..., amount: _Optional[str] = ..., balance: _Optional[str] = ..., reserved: _Optional[str] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., symbol: _Optional[str] = ..., order_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., other_account: _Optional[int] = ..., source: _Optional[str] = ..., number: _Optional[int] = ...) -> None: ...
 
+class PackedMovements(_message.Message):
+    __slots__ = ("records", "assets", "symbols")
+    class SymbolsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: str
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[str] = ...) -> None: ...
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    ASSETS_FIELD_NUMBER: _ClassVar[int]
+    SYMBOLS_FIELD_NUMBER: _ClassVar[int]
+    records: bytes
+    assets: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Asset]
+    symbols: _containers.ScalarMap[int, str]
+    def __init__(self, records: _Optional[bytes] = ..., assets: _Optional[_Iterable[_Union[_exchange_pb2.Asset, _Mapping]]] = ..., symbols: _Optional[_Mapping[int, str]] = ...) -> None: ...
+
 class MovementPage(_message.Message):
-    __slots__ = ("movements", "next", "more", "complete_since", "index", "has_loss")
+    __slots__ = ("movements", "next", "more", "complete_since", "index", "has_loss", "packed")
     MOVEMENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     movements: _containers.RepeatedCompositeFieldContainer[Movement]
     next: bytes
     more: bool
     complete_since: int
     index: int
     has_loss: bool
-    def __init__(self, movements: _Optional[_Iterable[_Union[Movement, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
+    packed: PackedMovements
+    def __init__(self, movements: _Optional[_Iterable[_Union[Movement, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ..., packed: _Optional[_Union[PackedMovements, _Mapping]] = ...) -> None: ...
 
 class TradeQuery(_message.Message):
-    __slots__ = ("symbol", "from_time", "to_time", "first_trade_id", "paging")
+    __slots__ = ("symbol", "from_time", "to_time", "first_trade_id", "paging", "packed")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     FROM_TIME_FIELD_NUMBER: _ClassVar[int]
     TO_TIME_FIELD_NUMBER: _ClassVar[int]
     FIRST_TRADE_ID_FIELD_NUMBER: _ClassVar[int]
     PAGING_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     from_time: int
     to_time: int
     first_trade_id: int
     paging: Paging
-    def __init__(self, symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
+    packed: bool
+    def __init__(self, symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., packed: _Optional[bool] = ...) -> None: ...
+
+class PackedTrades(_message.Message):
+    __slots__ = ("records", "instrument")
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    INSTRUMENT_FIELD_NUMBER: _ClassVar[int]
+    records: bytes
+    instrument: _exchange_pb2.Instrument
+    def __init__(self, records: _Optional[bytes] = ..., instrument: _Optional[_Union[_exchange_pb2.Instrument, _Mapping]] = ...) -> None: ...
 
 class TradePage(_message.Message):
-    __slots__ = ("trades", "next", "more", "complete_since", "index", "has_loss")
+    __slots__ = ("trades", "next", "more", "complete_since", "index", "has_loss", "packed", "busted_trade_ids")
     TRADES_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
+    BUSTED_TRADE_IDS_FIELD_NUMBER: _ClassVar[int]
     trades: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Trade]
     next: bytes
     more: bool
     complete_since: int
     index: int
     has_loss: bool
-    def __init__(self, trades: _Optional[_Iterable[_Union[_exchange_pb2.Trade, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
+    packed: _containers.RepeatedCompositeFieldContainer[PackedTrades]
+    busted_trade_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, trades: _Optional[_Iterable[_Union[_exchange_pb2.Trade, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ..., packed: _Optional[_Iterable[_Union[PackedTrades, _Mapping]]] = ..., busted_trade_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class CandleQuery(_message.Message):
     __slots__ = ("symbol", "from_time", "to_time", "interval", "origin", "paging")
