@@ -16,7 +16,7 @@ from copy import copy
 from typing import Any, Concatenate, Literal, Self, cast, overload
 
 from matchengine.replication.client import client as machine
-from matchengine.replication.client.blocking import BlockingClient
+from matchengine.replication.client.blocking import BlockingClient, iterating_rows
 from matchengine.replication.client.commands.session import TIMEOUT_S, WINDOW
 from matchengine.replication.client.commands.session_client import SessionClient
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity, TlsPath
@@ -178,7 +178,7 @@ class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
     gateway_sessions = _blocking(exchange.ExchangeReader.gateway_sessions)
     assets = _blocking(exchange.ExchangeReader.assets)
     balances = _blocking(exchange.ExchangeReader.balances)
-    all_balances = _iterating(exchange.ExchangeReader.all_balances)
+    all_balances = iterating_rows(exchange.ExchangeReader.all_balances)
     funding_status = _blocking(exchange.ExchangeReader.funding_status)
     redemption = _blocking(exchange.ExchangeReader.redemption)
     contracts = _blocking(exchange.ExchangeReader.contracts)
@@ -187,9 +187,9 @@ class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
     order_pages = _iterating(exchange.ExchangeReader.order_pages)
     follow = _iterating(exchange.ExchangeReader.follow)
     follow_by_order = _iterating(exchange.ExchangeReader.follow_by_order)
-    trades = _iterating(exchange.ExchangeReader.trades)
-    reports = _iterating(exchange.ExchangeReader.reports)
-    movements = _iterating(exchange.ExchangeReader.movements)
+    trades = iterating_rows(exchange.ExchangeReader.trades)
+    reports = iterating_rows(exchange.ExchangeReader.reports)
+    movements = iterating_rows(exchange.ExchangeReader.movements)
     follow_orders = _iterating(exchange.ExchangeReader.follow_orders)
     follow_positions = _iterating(exchange.ExchangeReader.follow_positions)
     follow_status = _iterating(exchange.ExchangeReader.follow_status)

@@ -3,6 +3,7 @@
 import re
 import runpy
 import socket
+import subprocess
 import sys
 
 import pytest
@@ -191,3 +192,14 @@ def test_python_runs_the_package_as_the_command(monkeypatch, capsys):
         runpy.run_module("matchengine", run_name="__main__")
     assert ended.value.code == 2
     assert "ID '0' is not a number" in capsys.readouterr().err
+
+
+def test_the_overview_imports_no_command():
+    program = (
+        "import sys; from matchengine.cli.main import main; main(['--help']); print(*sys.modules, file=sys.stderr)"
+    )
+    imported = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, text=True, check=True
+    ).stderr.split()
+    modules = {f"matchengine.cli.{place.partition(':')[0]}" for each in COMMANDS.values() for place, _ in each.values()}
+    assert modules.intersection(imported) == {"matchengine.cli.main"}

@@ -26,8 +26,8 @@ from matchengine.gateways.web.server.call import ENDS_ON_CLOSE_HEADER
 from matchengine.gateways.web.server.signatures import sign
 from matchengine.replication.auth.directory import CERTIFICATE
 from matchengine.up.directory import running_addresses
+from matchengine.up.venue_file.key_changes import keys_of
 from matchengine.up.venue_file.model import VenueFile
-from matchengine.up.venue_file.plan import keys_of
 from matchengine.up.venue_file.reading import read_venue
 from matchengine.util.addresses import parse_address
 from matchengine.util.interruptible import InterruptibleFuture

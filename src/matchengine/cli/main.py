@@ -38,109 +38,118 @@ def _shown_default(value: object) -> str | None:
     return str(value)
 
 
-app = App(
-    name="matchengine",
-    help=(
-        "An exchange that survives crashes, a place to test a trading bot, "
-        "and Raft over gRPC for your own application.\n\n"
-        "Every command has `--help`. "
-        "Names such as docs/guides/venue.md are pages of the manual in the project's repository."
-    ),
-    version=_version,
-    help_format="markdown",
-    default_parameter=Parameter(show_default=_shown_default),
-    exit_on_error=False,
-    error_formatter=_usage_error,
-    result_action="return_value",
-)
-#: The commands by what a person wants to do, in the order of ``--help``, each with its module and its name there.
+#: The commands by what a person wants to do, in the order of ``--help``, each with its place and its summary.
 COMMANDS: Final = {
     "Start here": {
-        "up": "up:up",
-        "demo": "demo:demo",
-        "init": "venue_file:init",
+        "up": ("up:up", "Run the venue that a file describes."),
+        "demo": ("demo:demo", "Run three nodes under load, and kill the leader."),
+        "init": ("venue_file:init", "Write an example venue file."),
     },
     "Trade": {
-        "submit": "orders:submit",
-        "cancel": "orders:cancel",
-        "cancel-all": "orders:cancel_all",
-        "reduce": "orders:reduce",
-        "replace": "orders:replace",
-        "order": "orders:order",
-        "orders": "feeds:orders",
-        "balances": "money:balances",
-        "futures": "futures:app",
+        "submit": ("orders:submit", "Send an order."),
+        "cancel": ("orders:cancel", "Cancel an order."),
+        "cancel-all": ("orders:cancel_all", "Cancel all orders of an account."),
+        "reduce": ("orders:reduce", "Reduce an order, which keeps its place in the queue."),
+        "replace": ("orders:replace", "Change the quantity or price of an order."),
+        "order": ("orders:order", "Show an order."),
+        "orders": ("feeds:orders", "Follow an account's open orders, or print its past ones."),
+        "balances": ("money:balances", "Show an account's balances."),
+        "futures": ("futures:app", "Trade perpetual futures, and manage their contracts."),
     },
     "Watch the market": {
-        "book": "book:book",
-        "quote": "book:quote",
-        "watch": "feeds:watch",
-        "trades": "feeds:trades",
+        "book": ("book:book", "Show an order book."),
+        "quote": ("book:quote", "Show what buying or selling a quantity would come to."),
+        "watch": ("feeds:watch", "Follow an order book."),
+        "trades": ("feeds:trades", "Follow trades, or print past trades, candles or statistics."),
     },
     "Test a bot": {
-        "test": "controls:app",
-        "backtest": "backtest:backtest",
-        "drill": "drill:drill",
-        "market": "market:market",
-        "replay": "replay:replay",
+        "test": ("controls:app", "Control the market, clock and faults of a test venue."),
+        "backtest": ("backtest:backtest", "Run an unchanged Binance bot through files of candles."),
+        "drill": ("drill:drill", "Run an unchanged Binance bot through faults of real venues."),
+        "market": ("market:market", "Run simulated traders."),
+        "replay": ("replay:replay", "Replay a recording of order flow, and check the fills."),
     },
     "Manage a venue": {
-        "apply": "venue_file:apply",
-        "instrument": "instrument:app",
-        "calendar": "calendars:app",
-        "account": "account:app",
-        "fees": "fees:app",
-        "access": "access:app",
-        "time": "exchange_time:app",
-        "bust": "money:bust",
+        "apply": ("venue_file:apply", "Update a running cluster to match a venue file."),
+        "instrument": ("instrument:app", "Create, change and list instruments."),
+        "calendar": ("calendars:app", "Manage the calendars that set trading hours."),
+        "account": ("account:app", "Limit and freeze accounts, and show their positions."),
+        "fees": ("fees:app", "Give accounts their own fee rates."),
+        "access": ("access:app", "Manage traders' accounts and API keys."),
+        "time": ("exchange_time:app", "Show or repair the exchange's time."),
+        "bust": ("money:bust", "Reverse a trade."),
     },
     "Move money": {
-        "asset": "money:assets",
-        "deposit": "money:deposit",
-        "transfer": "money:transfer",
-        "withdraw": "money:withdrawals",
+        "asset": ("money:assets", "Create, list and redeem assets."),
+        "deposit": ("money:deposit", "Deposit funds."),
+        "transfer": ("money:transfer", "Move funds to another account."),
+        "withdraw": ("money:withdrawals", "Start, post or void a withdrawal."),
     },
     "Read and export the history": {
-        "executions": "past:executions",
-        "movements": "movements:movements",
-        "statement": "movements:statement",
-        "ranking": "desk:ranking",
-        "parties": "past:parties",
-        "actions": "desk:actions",
-        "archive": "archive:archive",
-        "export": "export:app",
+        "executions": ("past:executions", "Print an account's executions."),
+        "movements": ("movements:movements", "Print every change to an account's balances."),
+        "statement": ("movements:statement", "Print an account's statement for a period."),
+        "ranking": ("desk:ranking", "Rank accounts by their profit."),
+        "parties": ("past:parties", "Show the buyer and the seller of a trade."),
+        "actions": ("desk:actions", "Print what administrators have done."),
+        "archive": ("archive:archive", "Write the history to daily Parquet files."),
+        "export": ("export:app", "Copy the history into PostgreSQL or Kafka."),
     },
     "Run a cluster and its gateways": {
-        "node": "node:app",
-        "cluster": "cluster:app",
-        "member": "member:app",
-        "web": "web:web",
-        "fix": "fix:fix",
-        "cert": "cert:app",
-        "backup": "backup:backup",
-        "restore": "backup:restore",
-        "session": "session:app",
-        "fix-session": "fix_session:app",
-        "raftadmin": "raftadmin:raftadmin",
+        "node": ("node:app", "Run one node of a cluster."),
+        "cluster": ("cluster:app", "Initialize, show or upgrade a cluster."),
+        "member": ("member:app", "Add, remove and list the nodes of a cluster."),
+        "web": ("web:web", "Run a gateway with Binance's APIs and a trading page."),
+        "fix": ("fix:fix", "Run a gateway for FIX clients."),
+        "cert": ("cert:app", "Create and check certificates."),
+        "backup": ("backup:backup", "Save the state of a running cluster to a file."),
+        "restore": ("backup:restore", "Begin a new cluster from a backup."),
+        "session": ("session:app", "List and close the sessions of clients."),
+        "fix-session": ("fix_session:app", "List and forget the sessions of FIX clients."),
+        "raftadmin": ("raftadmin:raftadmin", "Call a method of the RaftAdmin service."),
     },
     "Check and debug": {
-        "audit": "audit:audit",
-        "trace": "trace:trace",
-        "log": "raft_log:app",
-        "simulate": "simulate:simulate",
-        "chaos": "chaos:chaos",
+        "audit": ("audit:audit", "Execute a journal again, and verify its results."),
+        "trace": ("trace:trace", "Measure the steps of a log entry."),
+        "log": ("raft_log:app", "Read the Raft log of a stopped node."),
+        "simulate": ("simulate:simulate", "Simulate clusters under faults, from a seed."),
+        "chaos": ("chaos:chaos", "Run real processes under faults, and check the history."),
     },
     "Use this program": {
-        "completion": "main:completion",
+        "completion": ("main:completion", "Print a shell completion script."),
     },
 }
-for _title, _commands in COMMANDS.items():
-    _group = Group.create_ordered(_title)
-    for _rank, (_name, _place) in enumerate(_commands.items()):
-        app.command(f"matchengine.cli.{_place}", name=_name, group=_group, sort_key=_rank)
-# Without a group, these two would come first.  They join the last one.
-for _flag in ("--help", "--version"):
-    app[_flag].group = _group
+
+
+def _make_app(*, is_overview: bool) -> App:
+    """The program.  An overview shows the summaries without any import, but they replace the commands' own help."""
+    made = App(
+        name="matchengine",
+        help=(
+            "An exchange that survives crashes, a place to test a trading bot, "
+            "and Raft over gRPC for your own application.\n\n"
+            "Every command has `--help`. "
+            "Names such as docs/guides/venue.md are pages of the manual in the project's repository."
+        ),
+        version=_version,
+        help_format="markdown",
+        default_parameter=Parameter(show_default=_shown_default),
+        exit_on_error=False,
+        error_formatter=_usage_error,
+        result_action="return_value",
+    )
+    for title, commands in COMMANDS.items():
+        group = Group.create_ordered(title)
+        for rank, (name, (place, summary)) in enumerate(commands.items()):
+            text = summary if is_overview else None
+            made.command(f"matchengine.cli.{place}", name=name, group=group, sort_key=rank, help=text)
+    # Without a group, these two would come first.  They join the last one.
+    for flag in ("--help", "--version"):
+        made[flag].group = group
+    return made
+
+
+app = _make_app(is_overview=False)
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -148,7 +157,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     tune_grpc()
     words = sys.argv[1:] if arguments is None else list(arguments)
     if not words or words[0] in app.help_flags:
-        import_commands()
+        _make_app(is_overview=True).help_print([])
+        return Exit.OK
     try:
         return explained(app)(words)
     except CycloptsError:

@@ -16,7 +16,9 @@ from matchengine.up.default_file import DEFAULT_VENUE
 from matchengine.up.directory import running_addresses
 from matchengine.up.key_tables import write_key_tables
 from matchengine.up.secret_files import protect_secrets
+from matchengine.up.venue_file import changes
 from matchengine.up.venue_file import plan as planning
+from matchengine.up.venue_file.key_changes import keys_of
 from matchengine.up.venue_file.model import VenueFile
 from matchengine.up.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
@@ -109,15 +111,15 @@ def apply(
     if may_apply and not yes:
         code = _ask(plan, json=json)
     if is_applied := may_apply and code == Exit.OK:
-        before = set(planning.keys_of(venue, keys))
-        run(planning.apply(plan))
-        made = [key for key in planning.keys_of(venue, keys) if key not in before and key not in venue.keys]
+        before = set(keys_of(venue, keys))
+        run(changes.apply(plan))
+        made = [key for key in keys_of(venue, keys) if key not in before and key not in venue.keys]
     # Even without changes, because an operator may have replaced a key on the page.
     if code == Exit.OK and not dry_run and keys == venue.up.keys:
         write_key_tables(venue, complain)
     if json:
-        changes = [{"subject": each.subject, "change": each.text} for each in plan.changes]
-        result = {"changes": changes, "notes": plan.notes, "obstacles": plan.obstacles, "applied": is_applied}
+        rows = [{"subject": each.subject, "change": each.text} for each in plan.changes]
+        result = {"changes": rows, "notes": plan.notes, "obstacles": plan.obstacles, "applied": is_applied}
         print(json_line(result | {"keys": [*map(_key_row, made)]}))
     elif is_applied:
         _show_done(made, keys)
@@ -148,7 +150,7 @@ def _addresses_of(venue: VenueFile) -> str:
     return ",".join(running.nodes)
 
 
-def _show(plan: planning.VenuePlan) -> None:
+def _show(plan: changes.VenuePlan) -> None:
     by_subject: dict[str, list[str]] = {}
     for change in plan.changes:
         by_subject.setdefault(change.subject, []).append(change.text)
@@ -164,7 +166,7 @@ def _show(plan: planning.VenuePlan) -> None:
     sys.stdout.flush()
 
 
-def _ask(plan: planning.VenuePlan, *, json: bool) -> Exit:
+def _ask(plan: changes.VenuePlan, *, json: bool) -> Exit:
     # With JSON, nobody has seen the difference yet.
     if json or not sys.stdin.isatty():
         complain("nothing was changed; --yes makes the changes, and --dry-run only shows them")

@@ -1,7 +1,8 @@
 """Sends a table of orders to a running exchange."""
 
-from collections.abc import Container, Iterator, Mapping
-from typing import Final
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 import pyarrow as pa
 
@@ -27,46 +28,69 @@ from matchengine.venue.client.feed_batches import instrument_of
 
 #: Commands that are sent at once.
 _BATCH: Final = 1000
+#: The ids of the orders that each client's recordings have left open.  The exchange cannot tell them from a user's.
+_RECORDED: Final[WeakKeyDictionary[ExchangeClient, set[int]]] = WeakKeyDictionary()
 
 
 def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:
     """Send a table of orders to an instrument, and return the exchange's reports as a table.
 
     A recording of market data needs ``account`` for itself.  Its orders lose their recorded fills even if other orders
-    get them, and a ``clear`` cancels the account's orders with numbers as ids in this instrument.
+    get them, and a ``clear`` cancels the recorded orders that this client has sent before.
 
-    Raises ValueError, before anything is sent, if a row is for another symbol or account, or is inconsistent.
+    Raises ValueError, before anything is sent, if a row is for another symbol or account, or is inconsistent, and if a
+    ``clear`` would meet orders that may be your own.
     """
     _check_columns(orders, {"symbol": symbol, "account": account})
     _check_rows(orders)
-    is_recording = set(RECORDING_COLUMNS) <= set(orders.column_names)
-    recording = _continued_recording(client, symbol, account) if is_recording else None
-    tables = [column_table(ANSWER_COLUMNS, [])]
-    for batch in orders.to_batches(max_chunksize=_BATCH):
-        rows = batch.to_pylist()
-        if recording:
-            commands, added = recording.for_rows(rows)
-            reports = [each for each in client.send(commands) if not _is_needless(each, added)]
-        else:
-            reports = client.send([command_of(row, symbol, account) for row in rows])
-        tables.append(column_table(ANSWER_COLUMNS, reports))
-    return joined(tables)
+    if set(RECORDING_COLUMNS) <= set(orders.column_names):
+        with reader_of(client, account) as reader:
+            return _send_recording(client, reader, orders, symbol, account)
+    return _reports_of(orders, lambda rows: client.send([command_of(row, symbol, account) for row in rows]))
+
+
+def _reports_of(orders: pa.Table, send: Callable[[list[dict[str, Any]]], Sequence[pb.Report]]) -> pa.Table:
+    batches = orders.to_batches(max_chunksize=_BATCH)
+    tables = [column_table(ANSWER_COLUMNS, send(batch.to_pylist())) for batch in batches]
+    return joined([column_table(ANSWER_COLUMNS, []), *tables])
+
+
+def _send_recording(
+    client: ExchangeClient, reader: ExchangeReader, orders: pa.Table, symbol: str, account: int
+) -> pa.Table:
+    """Continue from the orders that earlier tables have left at the exchange, whichever program has sent those."""
+    earlier = _possibly_recorded(reader, symbol)
+    recorded = _RECORDED.setdefault(client, set())
+    unknown = {each.order_id for each in earlier} - recorded
+    if unknown and "clear" in orders["action"].unique().to_pylist():
+        raise ValueError(
+            f"account: the recording's clear would cancel open orders of account {account} in {symbol} that may be "
+            f"your own ({len(unknown)} in all); give the recording another account, or cancel them first"
+        )
+    instrument = instrument_of(reader.instrument_status(symbol).instrument)
+    recording = RecordedCommands(instrument, account, _by_priority(reader, instrument, earlier))
+
+    def send(rows: list[dict[str, Any]]) -> list[pb.Report]:
+        commands, added = recording.for_rows(rows)
+        return [each for each in client.send(commands) if not _is_needless(each, added)]
+
+    reports = _reports_of(orders, send)
+    recorded.update({each.order_id for each in _possibly_recorded(reader, symbol)} - unknown)
+    return reports
 
 
 def _is_needless(report: pb.Report, added: Container[int]) -> bool:
     return report.exec_type == ReportType.CANCEL_REJECTED and report.command in added
 
 
-def _continued_recording(client: ExchangeClient, symbol: str, account: int) -> RecordedCommands:
-    """Begin with the orders that earlier tables have left at the exchange, whichever program has sent those."""
-    with reader_of(client, account) as reader:
-        instrument = instrument_of(reader.instrument_status(symbol).instrument)
-        return RecordedCommands(instrument, account, _earlier_orders(reader, instrument))
+def _possibly_recorded(reader: ExchangeReader, symbol: str) -> list[pb.OrderResponse]:
+    """The account's limit orders with numbers as ids."""
+    return [each for each in reader.open_orders() if each.symbol == symbol and _may_be_recorded(each)]
 
 
-def _earlier_orders(reader: ExchangeReader, instrument: Instrument) -> Iterator[RestingOrder]:
-    """The account's limit orders with numbers as ids, by priority."""
-    orders = [each for each in reader.open_orders() if each.symbol == instrument.symbol and _may_be_recorded(each)]
+def _by_priority(
+    reader: ExchangeReader, instrument: Instrument, orders: Sequence[pb.OrderResponse]
+) -> Iterator[RestingOrder]:
     if not orders:
         return
     book = next(reader.follow_by_order(instrument.symbol))

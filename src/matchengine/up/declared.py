@@ -25,9 +25,11 @@ from matchengine.up.flows.recording import read_recorded_flow
 from matchengine.up.key_tables import write_key_tables
 from matchengine.up.network import prepare_certificate
 from matchengine.up.secret_files import protect_secrets
+from matchengine.up.venue_file.changes import apply
 from matchengine.up.venue_file.contest import contest_warnings
+from matchengine.up.venue_file.key_changes import keys_of
 from matchengine.up.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
-from matchengine.up.venue_file.plan import apply, keys_of, plan
+from matchengine.up.venue_file.plan import plan
 from matchengine.up.venue_file.retired import without
 from matchengine.util.work_in_flight import wait_until_done
 from matchengine.v1 import exchange_pb2 as pb

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Final
 
 from matchengine.gateways.web.desk.names import read_names
+from matchengine.up.venue_file.key_changes import keys_of
 from matchengine.up.venue_file.model import VenueFile
-from matchengine.up.venue_file.plan import keys_of
 from matchengine.util.durable_files import FileInUseError, replace_file
 from matchengine.util.printable import spreadsheet_csv, spreadsheet_text
 from matchengine.util.system import command_line

@@ -25,7 +25,8 @@ from matchengine.up.flows.price_mover import PriceMover
 from matchengine.up.flows.recording import read_recorded_flow
 from matchengine.up.traders.agents import OrderGrid
 from matchengine.up.traders.market import order_grid
-from matchengine.up.venue_file.plan import apply, plan
+from matchengine.up.venue_file.changes import apply
+from matchengine.up.venue_file.plan import plan
 from matchengine.up.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader

@@ -10,9 +10,9 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, make_n
 
 from matchengine import BUY
 from matchengine.errors import InputError
+from matchengine.up.venue_file.changes import apply
 from matchengine.up.venue_file.funds import source_of
 from matchengine.up.venue_file.model import FUND_ACCOUNT, first_account
-from matchengine.up.venue_file.plan import apply
 from matchengine.up.venue_file.reading import read_venue
 
 (IN_THE_GUIDE,) = run_by(__file__, "docs/guides/venue.md")

@@ -11,12 +11,17 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, make_n
 import memory_backend
 from matchengine import SELL, Entry, RefusedError
 from matchengine.exchange.levels import LISTING_WITH_RULES
+from matchengine.gateways.web.desk import names as names_file
+from matchengine.gateways.web.server import keys as key_file
 from matchengine.gateways.web.server.keys import read_keys, remove_key
 from matchengine.service import exchange_services
 from matchengine.up.venue_file import plan as planning
+from matchengine.up.venue_file.changes import apply
 from matchengine.up.venue_file.funds import source_of
-from matchengine.up.venue_file.plan import apply, keys_of, plan
+from matchengine.up.venue_file.key_changes import keys_of
+from matchengine.up.venue_file.plan import plan
 from matchengine.up.venue_file.reading import EXAMPLES, read_venue
+from matchengine.util.durable_files import replace_file
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -353,3 +358,51 @@ async def test_a_revoked_key_does_not_come_back_although_the_file_names_it(excha
         assert (await at.apply(text), read_keys(at.keys)) == ([], [])
         assert "its key was revoked" in (await at.plan(text)).notes[0]
         assert await at.apply(text.replace('"k"', '"another"')) == ["add the key"]
+
+
+def many_pairs(symbols, more=""):
+    pair = '[assets.{0}]\ndecimals = 0\n[instruments.{0}]\nbase = "{0}"\nquote = "USD"\ntaker_fee = 5\n' + more + "\n"
+    return "[assets.USD]\ndecimals = 2\n" + "".join(map(pair.format, symbols))
+
+
+@pytest.mark.ci
+async def test_changes_that_go_together_get_their_numbers_in_the_order_of_the_file(exchange):
+    symbols = [f"C{number * 37 % 150}" for number in range(150)]
+    async with exchange() as at:
+        planned = await at.plan(many_pairs(symbols))
+        assert len({each.make for each in planned.changes}) == 1 + 2 * len(symbols)
+        await at.apply(many_pairs(symbols))
+        assert [each.symbol for each in await at.reader.assets()] == ["USD", *symbols]
+        assert [each.symbol for each in (await at.reader.instruments()).instruments][-150:] == symbols
+
+
+async def test_a_refusal_says_what_was_done_beside_it_and_what_is_left(exchange):
+    accounts = "".join(account(name, number, more="key = true") for number, name in enumerate(["ann", "bo", "cy"], 1))
+    async with exchange() as at:
+        await at.apply(ACME)
+        planned = await at.plan(ACME + accounts)
+        await at.client.deposit(2, "USD", 1, source=source_of(2, "USD"), number=1)
+        with pytest.raises(RefusedError) as refusal:
+            await apply(planned)
+        cause, done, _ = str(refusal.value).splitlines()
+        assert cause.startswith("account 2 (bo): deposit 100 USD: NUMBER_REUSED")
+        assert done == "5 of 12 changes were made; the others are for account 1 (ann), account 2 (bo), account 3 (cy)"
+        assert (await at.usd(), read_keys(at.keys)) == ({1: 100, 2: 1, 3: 100}, [])
+
+
+async def test_the_files_of_keys_and_names_are_written_once(exchange, monkeypatch):
+    written = []
+    for module in key_file, names_file:
+        monkeypatch.setattr(
+            module, "replace_file", lambda path, *rest: (written.append(path.name), replace_file(path, *rest))
+        )
+    text = '[accounts.student]\nnumber = 1\ncount = 4\nkey = true\nroster = "class.csv"\n'
+    async with exchange() as at:
+        roster = at.file.with_name("class.csv")
+        roster.write_text("name\nAnn Lee\nBo Yang\nCy Diaz\n")
+        await at.apply(text)
+        assert written == ["keys.json.names", "keys.json"]
+        written.clear()
+        roster.write_text("name\nAnn Lee\n")
+        await at.apply(text)
+        assert written == ["keys.json.revoked", "keys.json"]

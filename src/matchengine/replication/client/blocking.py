@@ -14,10 +14,10 @@ import sys
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, closing, nullcontext
+from contextlib import AbstractAsyncContextManager, aclosing, closing, nullcontext
 from functools import wraps
 from types import TracebackType
-from typing import Any, ClassVar, Concatenate, Self, cast
+from typing import Any, ClassVar, Concatenate, Final, Self, cast
 
 from matchengine.errors import RefusedError
 from matchengine.replication.client.commands.opening import Opening
@@ -28,6 +28,9 @@ from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.locks import Lock
 from matchengine.util.real_time import keep_real_time
 from matchengine.util.work_in_flight import wait_until_done
+
+#: How many rows :func:`iterating_rows` reads ahead of those that the caller has got.
+_MAX_RUN: Final = 1000
 
 
 class BlockingClient[X: AbstractAsyncContextManager[Any]]:
@@ -265,6 +268,58 @@ class BlockingClient[X: AbstractAsyncContextManager[Any]]:
                 yield found[0]
         finally:
             self._clean_up(end())
+
+
+def iterating_rows[Y: AbstractAsyncContextManager[Any], **P, T](
+    method: Callable[Concatenate[Y, P], AsyncGenerator[T]],
+) -> Callable[Concatenate[BlockingClient[Y], P], Generator[T]]:
+    """Like :meth:`BlockingClient.iterating`, but the rows that have arrived together cross threads together.
+
+    It reads ahead, so it is not for a method that yields the latest state.
+    """
+
+    @wraps(method)
+    def call(self: BlockingClient[Y], /, *args: P.args, **kwargs: P.kwargs) -> Generator[T]:
+        return _rows_of(self._iterate(_in_runs(method(self._client, *args, **kwargs))))
+
+    return call
+
+
+def _rows_of[T](runs: Generator[list[T]]) -> Generator[T]:
+    with closing(runs):
+        for run in runs:
+            yield from run
+
+
+async def _in_runs[T](rows: AsyncGenerator[T]) -> AsyncGenerator[list[T]]:
+    """The rows in lists, each of which ends where the next row needs waiting.  An error follows the rows before it."""
+    arrived: list[T] = []
+    has_news = asyncio.Event()
+    has_room = asyncio.Event()
+
+    async def read() -> None:
+        async with aclosing(rows):
+            async for row in rows:
+                arrived.append(row)
+                has_news.set()
+                if len(arrived) >= _MAX_RUN:
+                    has_room.clear()
+                    await has_room.wait()
+
+    reading = asyncio.create_task(read())
+    reading.add_done_callback(lambda _: has_news.set())
+    try:
+        while arrived or not reading.done():
+            await has_news.wait()
+            has_news.clear()
+            run = arrived.copy()
+            arrived.clear()
+            has_room.set()
+            yield run
+        reading.result()
+    finally:
+        reading.cancel()
+        await asyncio.gather(reading, return_exceptions=True)
 
 
 def _end_loop(loop: asyncio.AbstractEventLoop, thread: threading.Thread | None) -> None:

@@ -12,7 +12,10 @@ from matchengine.venue.client.exchange import ExchangeReader
 
 async def retired_assets(venue: VenueFile, reader: ExchangeReader) -> list[str]:
     """The file's assets whose redemption has begun."""
-    retired = []
+    retired: list[str] = []
+    # The currency of the latest redemption is still listed, so a cluster that lists nothing has redeemed nothing.
+    if not (venue.assets and await reader.assets()):
+        return retired
     for symbol in venue.assets:
         with suppress(RefusedError):
             retired.append((await reader.redemption(symbol)).asset)

@@ -7,7 +7,8 @@ accounts without a name to new people.
 """
 
 import unicodedata
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -46,17 +47,44 @@ def read_names(keys: Path) -> dict[int, str]:
         raise RefusedError(f"{path}: the names cannot be read: {error}") from None
 
 
-def put_name(keys: Path, account: int, name: str, *, may_replace: bool = True) -> None:
-    """Give an account a name from :func:`parse_name`; RefusedError if another account has it."""
+class Names:
+    """The names ``by_account``, while their file is edited."""
+
+    def __init__(self, by_account: dict[int, str]) -> None:
+        self.by_account = by_account
+        self._holders = {name.casefold(): account for account, name in by_account.items()}
+
+    def put(self, account: int, name: str, *, may_replace: bool = True) -> None:
+        """Give an account a name from :func:`parse_name`; RefusedError if another account has it."""
+        holder = self._holders.get(name.casefold())
+        if holder is not None and holder != account:
+            raise self._taken(holder)
+        if holder is None and account in self.by_account:
+            if not may_replace:
+                raise self._taken(account)
+            self._holders.pop(self.by_account[account].casefold(), None)
+        self.by_account[account] = name
+        self._holders[name.casefold()] = account
+
+    def _taken(self, account: int) -> RefusedError:
+        return RefusedError(f"account {account} has the name {self.by_account[account]} already")
+
+
+@contextmanager
+def editing_names(keys: Path) -> Iterator[Names]:
+    """The names that belong to the key file at ``keys``, which are written once at the end of the block."""
     make_directory(keys.resolve().parent, 0o777)
     with locking(keys):
-        names = read_names(keys)
-        for other, taken in names.items():
-            is_same = taken.casefold() == name.casefold()
-            if is_same if other != account else not (is_same or may_replace):
-                raise RefusedError(f"account {other} has the name {taken} already")
-        content = msgspec.json.format(msgspec.json.encode(names | {account: name})) + b"\n"
+        names = Names(read_names(keys))
+        yield names
+        content = msgspec.json.format(msgspec.json.encode(names.by_account)) + b"\n"
         replace_file(beside(keys, _SUFFIX), content, BESIDE_MODE)
+
+
+def put_name(keys: Path, account: int, name: str) -> None:
+    """Store one name; see :meth:`Names.put`."""
+    with editing_names(keys) as names:
+        names.put(account, name)
 
 
 def name_of(account: int, traders: Iterable[pb.TraderGrants], names: Mapping[int, str]) -> str:

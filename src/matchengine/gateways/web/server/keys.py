@@ -194,10 +194,15 @@ def read_keys(path: Path) -> list[ApiKey]:
         raise RefusedError(f"{path}: this is not a file of keys: its values are nested too deeply") from None
 
 
-def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str = "", operator: str = "") -> ApiKey:
-    """Add a new key to the file, with a new secret unless it has a public key; see :class:`ApiKey`."""
+def new_key(account: int = 0, trader: str = "", *, public_key: str = "", operator: str = "") -> ApiKey:
+    """A key that is in no file yet, with a new secret unless it has a public key; see :class:`ApiKey`."""
     secret = "" if public_key else secrets.token_hex(32)
-    key = ApiKey(secrets.token_hex(32), secret, account, trader, public_key, operator)
+    return ApiKey(secrets.token_hex(32), secret, account, trader, public_key, operator)
+
+
+def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str = "", operator: str = "") -> ApiKey:
+    """Add a :func:`new_key` to the file."""
+    key = new_key(account, trader, public_key=public_key, operator=operator)
     put_key(path, key)
     return key
 
@@ -205,8 +210,7 @@ def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str
 def put_key(path: Path, key: ApiKey) -> bool:
     """Add a key to the file, or replace the one of its name; whether that has changed the file."""
     check_key(key)
-    make_directory(path.resolve().parent, 0o777)
-    with _editing(path) as keys:
+    with editing_keys(path) as keys:
         is_new = keys.get(key.key) != key
         keys[key.key] = key
     return is_new
@@ -228,13 +232,10 @@ def check_key(key: ApiKey) -> None:
 
 def remove_key(path: Path, name: str) -> ApiKey:
     """Revoke a key, and return it; RefusedError if it is not there."""
-    with _editing(path) as keys:
+    with editing_keys(path) as keys:
         if name not in keys:
             # Not all of it: it may be a secret, given by mistake.
             raise RefusedError(f"{path.resolve()}: the API key that begins with {name[:8]!r} is not in this file")
-        # First: a venue file that names the key would bring back one that is only missing.
-        revoked = "".join(f"{each}\n" for each in (*revoked_keys(path), name))
-        replace_file(beside(path, _REVOKED), revoked.encode(), BESIDE_MODE)
         return keys.pop(name)
 
 
@@ -258,11 +259,16 @@ def locking(path: Path) -> AbstractContextManager[None]:
 
 
 @contextmanager
-def _editing(path: Path) -> Iterator[dict[str, ApiKey]]:
-    """The keys of a file by their names, which are written again if the block has changed them."""
+def editing_keys(path: Path) -> Iterator[dict[str, ApiKey]]:
+    """The keys of a file by their names, written once if the block changes them.  A removed key is revoked."""
     path = path.resolve()  # not to replace a link
+    make_directory(path.parent, 0o777)
     with locking(path):
         before = {each.key: each for each in read_keys(path)}
         yield (keys := dict(before))
+        # First: a venue file that names a key would bring back one that is only missing.
+        if removed := [name for name in before if name not in keys]:
+            revoked = "".join(f"{each}\n" for each in (*revoked_keys(path), *removed))
+            replace_file(beside(path, _REVOKED), revoked.encode(), BESIDE_MODE)
         if keys != before:
             replace_file(path, msgspec.json.format(msgspec.json.encode([*map(_Record.of, keys.values())])) + b"\n")
