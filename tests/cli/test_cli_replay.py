@@ -172,7 +172,7 @@ def test_help_lists_the_commands(capsys):
     assert main(["--help"]) == 0
     text = capsys.readouterr().out
     assert all(name in text for name in (*COMMANDS, "instrument", "member", "cluster"))
-    assert "Show an order book as a ladder" in text
+    assert "Show an order book." in text
 
 
 def test_no_event_loop_stands_between_ctrl_c_and_what_needs_none(path, monkeypatch):

@@ -171,8 +171,8 @@ def test_a_sent_order_does_not_get_back_what_a_user_took(read, address, market):
 @pytest.mark.ci
 def test_a_sent_clear_is_refused_while_orders_may_be_the_users(read, address, market):
     user, symbol = market
-    user.new_order(symbol, BUY, 1, 5, cl_ord_id=101, account=7)
     data.send_orders(user, read(*MONDAY), symbol, account=7)
+    user.new_order(symbol, BUY, 1, 5, cl_ord_id=101, account=7)
     before = open_at(address)
     with pytest.raises(ValueError, match=r"account 7 .* may be your own \(1 in all\)"):
         data.send_orders(user, read(f"R N 0 0 0, {WEDNESDAY}", first=2), symbol, account=7)

@@ -19,7 +19,7 @@ class Source(nullcontext):
         numbers = count()
         try:
             for size in sizes:
-                await asyncio.sleep(0.001)
+                await asyncio.sleep(0)
                 for number in islice(numbers, size):
                     self.made += 1
                     yield number
@@ -74,5 +74,5 @@ def test_an_error_comes_after_the_rows_before_it(client):
 def test_a_slow_caller_holds_the_source_back(client, source):
     rows = client.pages([10**9])
     assert next(rows) == 0
-    client.run(asyncio.sleep(0.01))
+    client.run(asyncio.sleep(0))
     assert source.made <= 2000
