@@ -67,7 +67,7 @@ class Markets:
         self.gateway.server.reader = self
         self.gateway.market_data.history = MarketHistory(self)
         self.gateway.market_data.forget()  # so that its charts read this history
-        self.feed = AllMarketsFeed(self, self.gateway.market_data.history, self.gateway.server.read_each, clock)
+        self.feed = AllMarketsFeed(self.gateway.market_data.table, clock)
 
     async def instruments(self, *, with_sequences=False, listed_only=False, symbol=""):
         self.reads["instruments"] += 1
@@ -76,6 +76,12 @@ class Markets:
             instruments=[pb.Instrument(symbol=name, delisted=name in self.delisted) for name in names],
             sequences=[len(self.of[name].trades) for name in names if with_sequences],
         )
+
+    async def markets(self, query):
+        """They have no rows, as nodes of 0.11.0."""
+        if query.HasField("known_listing"):
+            return await self.instruments(with_sequences=True, listed_only=True)
+        return pb.InstrumentsResponse()
 
     def __getattr__(self, method):
         def read(symbol, *arguments, **options):

@@ -97,8 +97,7 @@ async def test_a_stream_of_all_markets_has_only_those_that_change_after_the_subs
     markets = Markets(2)
     for market in markets.of.values():
         market.trade(START_MS, "5")
-    server = markets.gateway.server
-    feed = BinanceAllMarketsFeed(markets, markets.gateway.market_data.history, server.read_each, server.clock)
+    feed = BinanceAllMarketsFeed(markets.gateway.market_data.table, markets.gateway.server.clock)
     await feed.prepare("miniTicker")
     events = followed(feed, "miniTicker")
     markets.of["M1"].trade(START_MS, "7")

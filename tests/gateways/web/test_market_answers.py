@@ -9,7 +9,7 @@ from matchengine.gateways.web.market.market_answers import best_prices, pairs
 from matchengine.gateways.web.market.markets import market_of
 from matchengine.gateways.web.market.stream_names import names_in, parse_stream
 from matchengine.gateways.web.server.api_errors import ApiError, rejection
-from matchengine.gateways.web.spot.commissions import fee_row
+from matchengine.gateways.web.spot.commissions import fee_rows
 from matchengine.gateways.web.spot.filters import of_market
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -73,7 +73,7 @@ def test_of_a_tick_table_the_filter_has_the_step_at_the_last_price(rules, last_p
 
 def test_fees_are_those_that_a_market_charges():
     def rates(**status):
-        return [*fee_row(pb.InstrumentStatusResponse(**status), pb.AccountResponse()).values()][1:]
+        return [*fee_rows([pb.InstrumentStatusResponse(**status)], pb.AccountResponse())[0].values()][1:]
 
     assert rates(rules={"taker_fee": 1000}) == ["0.00000000", "0.00000000"], "it books no positions"
     assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == [

@@ -43,12 +43,13 @@ def gateway_of(*symbols):
     gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys"))))
     gateway.market_data.trades = Feeds()
     gateway.market_data.books = Feeds()
-    listed = pb.InstrumentsResponse(instruments=[pb.Instrument(symbol=symbol) for symbol in symbols])
+    instruments = [pb.Instrument(symbol=symbol) for symbol in symbols]
+    listed = pb.InstrumentsResponse(instruments=instruments, sequences=[0] * len(symbols))
 
-    async def instruments(**_filters):
+    async def markets(_query):
         return listed
 
-    gateway.server.reader = SimpleNamespace(instruments=instruments)
+    gateway.server.reader = SimpleNamespace(markets=markets)
     return gateway
 
 

@@ -45,8 +45,8 @@ class Cluster:
             raise self.error
         return answer
 
-    async def instruments(self, **_options):
-        return self._answer(pb.InstrumentsResponse(instruments=[pb.Instrument(symbol="ACME")]))
+    async def markets(self, _query):
+        return self._answer(pb.InstrumentsResponse(instruments=[pb.Instrument(symbol="ACME")], sequences=[0]))
 
     async def depth(self, *_arguments):
         return self._answer(pb.DepthResponse())

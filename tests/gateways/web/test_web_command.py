@@ -96,13 +96,13 @@ async def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outc
 
     is_waiting = asyncio.Semaphore(0)
 
-    async def hang():
+    async def hang(_query):
         is_waiting.release()
         await asyncio.Event().wait()
 
     settings = Settings(free_addresses(1), KeyFile(tmp_path / "keys"))
     async with server.serving(settings, server.listen(client.address)) as gateway:
-        gateway.market_data.symbols = hang
+        gateway.server.reader.markets = hang
         asking = asyncio.create_task(asyncio.to_thread(client.get, "/api/v3/exchangeInfo"))
         stream = asyncio.ensure_future(connect(f"ws://{client.address}/ws/acme@trade"))
         for _ in range(2):

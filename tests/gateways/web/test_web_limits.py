@@ -70,7 +70,7 @@ def test_a_network_of_ipv6_is_one_client():
 
 
 @pytest.mark.parametrize(("requests", "most"), [(1, 8), (9, 32)])
-async def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, most):
+async def test_markets_without_rows_are_read_a_few_at_a_time_and_each_has_a_weight(requests, most):
     reading, counts = [], []
 
     async def depth(symbol, _levels):
@@ -81,7 +81,7 @@ async def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(reque
         return pb.DepthResponse()
 
     gateway = gateway_of(*(f"M{number}" for number in range(50)))
-    gateway.market_data.depth = lambda symbol: depth(symbol, 1)
+    gateway.server.reader.depth = depth
     gateway.server.limiter = RequestLimiter(WebLimits(max_client_weight=1), lambda: 0)
     calls = [Call(Parameters({}), client=f"127.0.0.{number + 1}") for number in range(requests)]
     await asyncio.gather(*(best_prices(gateway.spot, call) for call in calls))

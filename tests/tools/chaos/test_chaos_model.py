@@ -31,8 +31,9 @@ from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.accounts import pack_limits
 from matchengine.venue.server.answer_reports import AnswerReports
+from matchengine.venue.server.depth_views import add_levels
 from matchengine.venue.server.instrument_rules import pack_rules
-from matchengine.venue.server.market_data import add_levels, wire_order
+from matchengine.venue.server.market_data import wire_order
 from matchengine.venue.typed_commands import pack_commands
 
 SYMBOL = "ACME"

@@ -127,7 +127,7 @@ class WebGateway:
         before the first wait, while the node's state cannot change.
         """
         for market_data in self.markets:
-            market_data.renew(instruments)
+            market_data.table.renew(instruments)
         self.desk.contest.forget()
         last_reports = [(each, last_report(each)) for each in self.spot.unfilled.counted_accounts()]
         await self.server.with_each(last_reports, lambda each: self.spot.read_fills(*each))

@@ -27,8 +27,8 @@ from matchengine.venue.client.futures import DEFAULT_BRACKETS
 from matchengine.venue.server import funding
 from matchengine.venue.server.account_fees import pack_fees
 from matchengine.venue.server.accounts import pack_limits, wire_account
+from matchengine.venue.server.contract_views import wire_contract
 from matchengine.venue.server.futures import find_market, parse_funding_rate, parse_terms
-from matchengine.venue.server.futures_views import wire_contract
 from matchengine.venue.server.instrument_rules import check_fees, pack_instrument, pack_rules, parse_step, wire_rules
 from matchengine.venue.server.translation import refusal
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from matchengine.exchange.types import MAX_INT64
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.feeds.feeds import FeedGap, next_steps
-from matchengine.venue.server.market_data import last_price_of
+from matchengine.venue.server.depth_views import last_price_of
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument

@@ -1,4 +1,4 @@
-"""Contracts, wallets and positions as clients read them."""
+"""Wallets and positions as clients read them."""
 
 import heapq
 from typing import TYPE_CHECKING, Final, cast
@@ -6,15 +6,12 @@ from typing import TYPE_CHECKING, Final, cast
 from matchengine.exchange.decimals import (
     format_entry_price,
     format_mark,
-    format_price,
     format_quantity,
-    format_rare_units,
 )
-from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, Contract
+from matchengine.exchange.futures.contracts import Contract
 from matchengine.exchange.futures.wallets import BUY, SELL, Position, Wallet
-from matchengine.exchange.types import WHOLE_RATE
 from matchengine.v1 import futures_pb2 as pb
-from matchengine.venue.server.instrument_status import wire_instrument
+from matchengine.venue.server.contract_views import wire_amount
 from matchengine.venue.server.market_data import wire_order
 
 if TYPE_CHECKING:
@@ -24,54 +21,6 @@ if TYPE_CHECKING:
 
 #: An account can have 200 conditional orders, and a page has to fit one message.
 _ROWS_PER_PAGE: Final = 2000
-
-
-def _amount(contract: Contract, units: int) -> str:
-    return format_rare_units(units, contract.asset.decimals)
-
-
-def wire_contract(engine: MatchingEngine, market: ContractMarket, *, with_fundings: bool) -> pb.Contract:
-    """The terms and the prices of a contract."""
-    contract = market.contract
-    instrument = contract.instrument
-    message = pb.Contract(
-        instrument=wire_instrument(engine, instrument),
-        terms=_wire_terms(contract),
-        mark_price=format_mark(instrument, contract.mark) if contract.mark else "",
-        is_pinned=contract.is_pinned,
-        last_price=format_price(instrument, contract.last_price) if contract.last_price else "",
-        funding_rate=format_rare_units(contract.funding_rate, FUNDING_DECIMALS),
-        next_funding_time=contract.funding_time,
-        open_interest=format_quantity(instrument, market.open_interest),
-        highest_price=format_price(instrument, contract.highest_price),
-        largest_position=format_quantity(instrument, contract.largest_position),
-        highest_own_taker_fee=contract.highest_own_taker_fee(),
-    )
-    for each in contract.fundings if with_fundings else ():
-        rate = format_rare_units(each.rate, FUNDING_DECIMALS)
-        message.fundings.add(time=each.time, funding_rate=rate, mark_price=format_mark(instrument, each.mark))
-    return message
-
-
-def _wire_terms(contract: Contract) -> pb.ContractTerms:
-    terms = contract.terms
-    message = pb.ContractTerms(
-        asset=contract.asset.symbol,
-        fund_account=terms.fund_account,
-        fee_account=terms.fee_account,
-        maker_fee=terms.maker_fee,
-        taker_fee=terms.taker_fee,
-        min_notional=_amount(contract, terms.min_notional) if terms.min_notional else "",
-        funding_hours=terms.funding_hours,
-    )
-    for bracket, exact_amount in zip(terms.brackets, contract.exact_amounts, strict=True):
-        message.brackets.add(
-            cap=_amount(contract, bracket.cap),
-            max_leverage=bracket.max_leverage,
-            maintenance_rate=bracket.maintenance_rate,
-            maintenance_amount=_amount(contract, exact_amount // WHOLE_RATE),
-        )
-    return message
 
 
 def wire_wallet(engine: MatchingEngine, account: int) -> pb.WalletResponse:
@@ -96,7 +45,7 @@ def wire_wallet(engine: MatchingEngine, account: int) -> pb.WalletResponse:
     if wallet.unearned is not None:
         sums["unearned"] = wallet.unearned
     for field, units in sums.items():
-        setattr(response, field, _amount(futures.any_contract(), units))
+        setattr(response, field, wire_amount(futures.any_contract(), units))
     response.asset = futures.any_contract().asset.symbol
     response.hedge_mode = wallet.is_hedged
     response.exempt = wallet.is_exempt
@@ -112,7 +61,7 @@ def _wire_settings(wallet: Wallet, contract: Contract) -> pb.ContractSettings:
         symbol=contract.instrument.symbol,
         leverage=leverage,
         isolated=contract.number in wallet.isolated,
-        max_notional=_amount(contract, contract.max_notional(leverage)),
+        max_notional=wire_amount(contract, contract.max_notional(leverage)),
     )
 
 
@@ -125,21 +74,21 @@ def _wire_position(position: Position) -> pb.FuturesPosition:
         symbol=instrument.symbol,
         position_side=cast("PositionSide", position.side),
         quantity=format_quantity(instrument, position.lots),
-        notional=_amount(contract, position.notional()),
+        notional=wire_amount(contract, position.notional()),
         entry_price=format_entry_price(instrument, position.cost, decimals, position.lots),
         break_even_price=format_entry_price(instrument, position.break_even_cost, decimals, position.lots),
         mark_price=format_mark(instrument, contract.mark),
         liquidation_price=format_mark(instrument, position.liquidation_mark()),
-        unrealized_profit=_amount(contract, position.unrealized_profit()),
-        realized_profit=_amount(contract, position.realized_profit),
+        unrealized_profit=wire_amount(contract, position.unrealized_profit()),
+        realized_profit=wire_amount(contract, position.realized_profit),
         leverage=position.leverage,
         isolated=position.is_isolated,
-        isolated_wallet=_amount(contract, position.isolated_wallet),
-        position_margin=_amount(contract, position.position_margin()),
-        order_margin=_amount(contract, position.order_margin()),
-        maintenance_margin=_amount(contract, position.maintenance_margin()),
-        bid_notional=_amount(contract, position.open_value(BUY)),
-        ask_notional=_amount(contract, position.open_value(SELL)),
+        isolated_wallet=wire_amount(contract, position.isolated_wallet),
+        position_margin=wire_amount(contract, position.position_margin()),
+        order_margin=wire_amount(contract, position.order_margin()),
+        maintenance_margin=wire_amount(contract, position.maintenance_margin()),
+        bid_notional=wire_amount(contract, position.open_value(BUY)),
+        ask_notional=wire_amount(contract, position.open_value(SELL)),
         update_time=position.update_time,
     )
 

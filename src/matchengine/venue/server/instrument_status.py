@@ -80,7 +80,7 @@ class InstrumentStatuses:
     def _mark(self, instrument: Instrument) -> Mark:
         """Outside of continuous trading, each order may change the status."""
         engine, exchange, number = engine_of(self._node), recorded_exchange_of(self._node), instrument.number
-        rules = tuple(engine.rule(number, rule) for rule in _MARKED_RULES)
+        rules = engine.rules(number, _MARKED_RULES)
         is_continuous = engine.rule(number, Rule.PHASE) == Phase.CONTINUOUS
         trading = engine.day_statistics(number).volume if is_continuous else engine.book_sequence(number)
         # A phase may have begun and ended between two looks.
@@ -156,6 +156,20 @@ def _phase_ends(engine: MatchingEngine, number: int) -> int:
     if engine.rule(number, Rule.PHASE) == Phase.HALTED and due == engine.rule(number, Rule.CLOSES_AT):
         due = 0
     return min(filter(None, (due, engine.calendars.next_phase(number))), default=0)
+
+
+def status_mark(engine: MatchingEngine, number: int) -> object:
+    """All that can change in a listed instrument's :func:`status_of`, apart from the exchange's time."""
+    is_continuous = engine.rule(number, Rule.PHASE) == Phase.CONTINUOUS
+    return (
+        engine.rules(number, _MARKED_RULES),
+        engine.price_steps(number),
+        engine.calendars.next_phase(number),
+        engine.instrument_assets(number),
+        engine.last_price(number),
+        engine.day_statistics(number),
+        0 if is_continuous else engine.book_sequence(number),
+    )
 
 
 def status_of(engine: MatchingEngine, instrument: Instrument) -> pb.InstrumentStatusResponse:

@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final
 
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
-from matchengine.exchange.decimals import format_units
 from matchengine.exchange.money_codec import MAX_NAME_BYTES
 from matchengine.exchange.types import ExecType
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
@@ -21,6 +20,7 @@ from matchengine.venue.journal import queries, trade_queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
+from matchengine.venue.server.candle_views import wire_candle
 from matchengine.venue.server.market_data import find_definition, instruments_with
 from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
@@ -209,7 +209,9 @@ class JournalPages:
         found = await self._search(trade_queries.candles, *search, interval=request.interval, origin=request.origin)
         page = pb.CandlePage(index=index, **self._ends(found))
         intervals = [[*parts] for _, parts in groupby(found.rows, attrgetter("time"))]
-        await self._translate(intervals, lambda some: page.candles.extend(_candle(each, instruments) for each in some))
+        await self._translate(
+            intervals, lambda some: page.candles.extend(wire_candle(each, instruments) for each in some)
+        )
         return page
 
     def _trade_query(self, request: pb.TradeQuery | pb.CandleQuery, first_trade_id: int = 0) -> TradeQuery:
@@ -273,38 +275,3 @@ def _cl_ord_id(client_id: str) -> int:
         rule = f"a number above 0, or 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
         raise InvalidArgumentError(f"client_id: {client_id[: MAX_TEXT_ID + 1]!r} is not {rule}")
     return number
-
-
-def _candle(parts: list[trade_queries.TickCandle], instruments: dict[int, Instrument]) -> pb.Candle:
-    """The candle of an interval, from those of the instruments that the symbol had in it, in their order."""
-    prices = max(instruments[part.instrument].price_decimals for part in parts)
-    quantities = max(instruments[part.instrument].quantity_decimals for part in parts)
-
-    def in_common_units() -> Iterator[trade_queries.TickCandle]:
-        for part in parts:
-            instrument = instruments[part.instrument]
-            tick = instrument.tick_size * 10 ** (prices - instrument.price_decimals)
-            lot = instrument.lot_size * 10 ** (quantities - instrument.quantity_decimals)
-            yield trade_queries.TickCandle(
-                part.instrument, part.time, part.open * tick, part.high * tick, part.low * tick, part.close * tick,
-                part.trades, part.first_trade_id, part.last_trade_id, part.volume * lot, part.notional * tick * lot,
-                part.taker_buy_volume * lot, part.taker_buy_notional * tick * lot,
-            )  # fmt: skip
-
-    whole, *later = in_common_units()
-    for part in later:
-        whole.add(part)
-    return pb.Candle(
-        time=whole.time,
-        open=format_units(whole.open, prices),
-        high=format_units(whole.high, prices),
-        low=format_units(whole.low, prices),
-        close=format_units(whole.close, prices),
-        volume=format_units(whole.volume, quantities),
-        notional=format_units(whole.notional, prices + quantities),
-        trades=whole.trades,
-        first_trade_id=whole.first_trade_id,
-        last_trade_id=whole.last_trade_id,
-        taker_buy_volume=format_units(whole.taker_buy_volume, quantities),
-        taker_buy_notional=format_units(whole.taker_buy_notional, prices + quantities),
-    )

@@ -1,7 +1,7 @@
 """The MarketData service: linearizable reads of the books, from any node."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -20,7 +20,7 @@ from matchengine.exchange.decimals import (
 )
 from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, Reason
+from matchengine.exchange.types import FLOATING, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
@@ -32,11 +32,13 @@ from matchengine.venue.journal.pages import ReportQuery
 from matchengine.venue.server import balances
 from matchengine.venue.server.account_overview import AccountOverviews
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
+from matchengine.venue.server.depth_views import add_levels, last_price_of
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_lists import requested_instruments
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument, wire_median
 from matchengine.venue.server.lifetime_limits import lifetime_limits
+from matchengine.venue.server.market_rows import MarketRows
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.redemptions import find_redemption
@@ -47,7 +49,7 @@ from matchengine.venue.typed_records import ORDER_STATE, full_rows, translate, w
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.queries import Level, OpenOrder
+    from matchengine.exchange.queries import OpenOrder
     from matchengine.replication.host.raft_node import RaftNode
 
 SERVICE: Final = "matchengine.v1.MarketData"
@@ -85,6 +87,7 @@ class MarketDataService(MarketDataServicer):
         self._turns = EventLoopTurns()
         #: For orders that have ended.  Their traders wait for the answer.
         self._share = WorkShare(TRADERS_SHARE)
+        self._markets = MarketRows(node, self._turns)
         self._overviews = AccountOverviews(node, self._share)
 
     @unary
@@ -220,16 +223,28 @@ class MarketDataService(MarketDataServicer):
 
     @unary
     async def Instruments(self, request: pb.InstrumentsRequest) -> pb.InstrumentsResponse:
-        """The requested instruments, in order of their numbers."""
+        """The requested instruments, in order of their numbers, or the rows of many markets."""
         response = pb.InstrumentsResponse(index=await self._node.read_index())
         engine = engine_of(self._node)
+        if request.HasField("markets"):
+            query = request.markets
+            response.markets.listing = self._markets.listing()
+            if query.HasField("known_listing") and query.known_listing != response.markets.listing:
+                await self._add_instruments(response, engine.listed_instruments())
+            await self._markets.fill(response.markets, query, response.index)
+            return response
         chosen = requested_instruments(engine, request)
         if request.with_sequences:
             response.sequences.extend(engine.book_sequence(each.number) for each in chosen)
+        await self._add_instruments(response, chosen)
+        return response
+
+    async def _add_instruments(self, response: pb.InstrumentsResponse, chosen: Sequence[Instrument]) -> None:
+        engine = engine_of(self._node)
         # Waiting for a turn would split the answers to reads that have come together.
         if len(chosen) <= _FEW_INSTRUMENTS:
             response.instruments.extend(wire_instrument(engine, each) for each in chosen)
-            return response
+            return
         listed = {each.number for each in engine.listed_instruments()}
         for start in range(0, len(chosen), _DEFINITIONS_PER_TURN):
             async with self._turns.next():
@@ -239,7 +254,6 @@ class MarketDataService(MarketDataServicer):
                     # A change between two turns delists an instrument, and its successor is not in this response.
                     instrument.delisted = each.number not in listed
                     response.instruments.append(instrument)
-        return response
 
     @unary
     async def InstrumentStatus(self, request: pb.InstrumentStatusRequest) -> pb.InstrumentStatusResponse:
@@ -386,27 +400,6 @@ def find_instrument(engine: MatchingEngine, symbol: str) -> Instrument:
     if engine.is_delisted(instrument.number):
         raise NotFoundError(f"symbol: {symbol!r} was delisted")
     return instrument
-
-
-def last_price_of(engine: MatchingEngine, instrument: Instrument) -> str:
-    """The ``last_price`` of a book."""
-    return format_price(instrument, price) if (price := engine.last_price(instrument.number)) else "0"
-
-
-def add_levels(
-    response: pb.DepthResponse | pb.BookResponse, instrument: Instrument, bids: Iterable[Level], asks: Iterable[Level]
-) -> None:
-    """Add levels with decimal strings to a response."""
-    # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
-    for levels, add in ((bids, response.bids.add), (asks, response.asks.add)):
-        for price, quantity, orders in levels:
-            add(
-                price=format_price(instrument, price),
-                quantity=format_quantity(instrument, quantity),
-                orders=orders,
-                price_ticks=price,
-                quantity_lots=min(quantity, MAX_INT64),
-            )
 
 
 def add_market_data(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

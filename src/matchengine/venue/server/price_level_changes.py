@@ -11,7 +11,7 @@ from matchengine.exchange.queries import Level
 from matchengine.exchange.types import Side, UpdateAction
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.book_changes import BookChanges, Reading
-from matchengine.venue.server.market_data import add_levels
+from matchengine.venue.server.depth_views import add_levels
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument

@@ -14,6 +14,7 @@ from matchengine.gateways.web.server.binance_weights import weight_of
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.operations import weights_of
 from matchengine.gateways.web.server.strict import StrictRules
+from matchengine.venue.client.gateway_reader import GatewayReader
 from matchengine.venue.client.reader import ExchangeReader
 
 BID = LIMIT | {"symbol": "BTCUSDT", "side": "BUY", "price": "49000", "quantity": "0.01"}
@@ -123,4 +124,5 @@ async def test_an_order_needs_no_read(venue, bots, monkeypatch):
     async with another_gateway(venue.directory, venue.address) as trader:
         for name in ("contracts", "instruments", "instrument_status", "wallet", "order", "depth"):
             monkeypatch.setattr(ExchangeReader, name, None)
+        monkeypatch.setattr(GatewayReader, "markets", None)
         assert (await send(trader, bot.request("POST order", **BID))).body["status"] == "NEW"

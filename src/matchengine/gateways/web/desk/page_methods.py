@@ -4,6 +4,7 @@ See docs/specifications/page-routes.md.
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 from aiohttp.web import Response
@@ -11,7 +12,10 @@ from aiohttp.web import Response
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.desk.names import read_names
 from matchengine.gateways.web.desk.profit import Ranking, UnknownProfitError, redeemed_by_asset, traded
-from matchengine.gateways.web.market.markets import futures_name, is_perpetual, market_of
+from matchengine.gateways.web.market.listing import Listing
+from matchengine.gateways.web.market.market_methods import all_markets
+from matchengine.gateways.web.market.market_table import Market, Wanted
+from matchengine.gateways.web.market.markets import futures_name, market_of
 from matchengine.gateways.web.server.api_errors import unsupported
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import milliseconds, plain
@@ -57,24 +61,24 @@ def _contract_row(status: pb.InstrumentStatusResponse, contract: Contract) -> di
     }
 
 
-async def _contracts(desk: Desk) -> list[Contract]:
-    # A venue without contracts can save the read.
-    if not desk.market_data.hidden:
-        return []
-    return [each for each in (await desk.server.reader.contracts()).contracts if is_perpetual(each.instrument)]
+def _row_of(quote: str, market: Market) -> dict[str, Any]:
+    if market.contract_row:
+        return _contract_row(market.status(), market.contract())
+    return _market_row(market.status(), quote)
+
+
+def _on_the_page(listing: Listing) -> list[str]:
+    return [*listing.symbols, *listing.perpetuals]
 
 
 async def markets(desk: Desk, call: Call) -> dict[str, Any]:
     """All spot markets and contracts with their phases, of which Binance knows fewer."""
-    symbols = await desk.market_data.symbols()
-    contracts = await _contracts(desk)
-    desk.server.limiter.charge(call.client, len(symbols) + len(contracts))
-    of_markets = await desk.market_data.statuses(symbols)
-    of_contracts = await desk.market_data.statuses([each.instrument.symbol for each in contracts])
+    found = await all_markets(desk, call, _on_the_page, Wanted(status=True, contract=True))
+    rows = await desk.market_data.table.answers(_row_of, found, partial(_row_of, desk.server.settings.quote))
     return {
         "hasRanking": bool(desk.server.settings.ranking),
-        "markets": [_market_row(status, desk.server.settings.quote) for status in of_markets],
-        "contracts": [*map(_contract_row, of_contracts, contracts, strict=True)],
+        "markets": [row for row in rows if "futuresSymbol" not in row],
+        "contracts": [row for row in rows if "futuresSymbol" in row],
         "time": desk.server.clock.now_ms(),
     }
 

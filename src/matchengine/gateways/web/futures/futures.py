@@ -3,6 +3,7 @@
 import asyncio
 from functools import partial
 from math import ceil
+from operator import attrgetter
 from typing import Any, Final
 
 from matchengine.gateways.web.futures import weights
@@ -10,7 +11,8 @@ from matchengine.gateways.web.futures.listen_keys import ListenKeys
 from matchengine.gateways.web.futures.market_feeds import EVERY_SECOND, ContractData, MarkFeed
 from matchengine.gateways.web.futures.user_feed import UserFeed
 from matchengine.gateways.web.market.market_data import MarketData
-from matchengine.gateways.web.market.markets import futures_name, is_perpetual
+from matchengine.gateways.web.market.market_table import Market, Wanted
+from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.binance_weights import AddressWeights
 from matchengine.gateways.web.server.limits import MINUTE_S, IntervalCounts, OrderLimit
 from matchengine.gateways.web.server.report_feeds import all_reports_of
@@ -63,11 +65,13 @@ class Futures:
         return [f"{name.lower()}@markPrice" if name else "!markPrice@arr" for name in names]
 
     async def contracts(self, name: str = "", *, with_fundings: bool = False) -> list[futures_pb2.Contract]:
-        """The contract that a client names, or without a name all; ApiError if there is no such contract."""
+        """The contract that a client names, or without a name all; ApiError if there is no such contract.
+
+        Requests share them, so change none.
+        """
         if name:
             symbol = await self.market_data.listed(name)
             return [*(await self.server.reader.contracts(symbol, with_fundings=with_fundings)).contracts]
-        # Clients ask at their start, also at a venue without contracts, which can save the read.
-        if not await self.market_data.symbols():
-            return []
-        return [each for each in (await self.server.reader.contracts()).contracts if is_perpetual(each.instrument)]
+        table = self.market_data.table
+        markets = await table.read_all(attrgetter("symbols"), Wanted(contract=True))
+        return await table.answers("contract", markets, Market.contract)

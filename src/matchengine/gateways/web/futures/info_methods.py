@@ -3,14 +3,16 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from decimal import Decimal
-from operator import itemgetter
+from functools import partial
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.mark_history import MarkHistory
-from matchengine.gateways.web.futures.market_feeds import aggregate
+from matchengine.gateways.web.futures.market_feeds import ONLY_IN_SPOT, aggregate
 from matchengine.gateways.web.futures.order_requests import CONDITIONAL_TYPES, ORDER_TYPES, TIMES_IN_FORCE
 from matchengine.gateways.web.market import market_answers, market_methods
+from matchengine.gateways.web.market.market_table import Market, Wanted
 from matchengine.gateways.web.market.markets import MAX_WITHOUT_RULE, decimals, futures_name
 from matchengine.gateways.web.server.api_errors import ApiError, wrong
 from matchengine.gateways.web.server.call import Call
@@ -28,8 +30,6 @@ _MAX_CANDLES: Final = 1500
 _MAX_RATE: Final = "0.05000000"
 #: How far from the mark the exchange lets a market order trade.
 _MARKET_BOUND: Final = "0.05"
-#: The fields of the spot market's tickers and trades that futures lack.
-_ONLY_IN_SPOT: Final = ("prevClosePrice", "bidPrice", "bidQty", "askPrice", "askQty", "isBestMatch")
 #: A row of ``klines`` has the times and the prices first, and then the volume, the closing time and further sums.
 _VOLUME: Final = 5
 _CLOSE_TIME: Final = 6
@@ -63,7 +63,9 @@ def _filters(contract: Contract, rules: pb.InstrumentRules, strict: MarketFilter
     return [{"filterType": name, **fields} for name, fields in found.items()]
 
 
-def _symbol_row(futures: Futures, contract: Contract, rules: pb.InstrumentRules) -> dict[str, Any]:
+def _symbol_row(futures: Futures, market: Market) -> dict[str, Any]:
+    contract = market.contract()
+    rules = market.status().rules
     instrument = contract.instrument
     name = futures_name(instrument.symbol)
     asset = contract.terms.asset
@@ -100,10 +102,9 @@ def _symbol_row(futures: Futures, contract: Contract, rules: pb.InstrumentRules)
 async def exchange_info(futures: Futures, call: Call) -> dict[str, Any]:
     """The contracts and their rules."""
     server = futures.server
-    contracts = await futures.contracts()
-    server.limiter.charge(call.client, len(contracts))
-    statuses = await futures.market_data.statuses([each.instrument.symbol for each in contracts])
-    assets = {each.terms.asset for each in contracts}
+    found = await market_methods.all_markets(futures, call, attrgetter("symbols"), Wanted(status=True, contract=True))
+    rows = await futures.market_data.table.answers(_symbol_row, found, partial(_symbol_row, futures))
+    assets = {row["marginAsset"] for row in rows}
     return {
         "timezone": "UTC",
         "serverTime": server.clock.server_time_ms(),
@@ -111,7 +112,7 @@ async def exchange_info(futures: Futures, call: Call) -> dict[str, Any]:
         "rateLimits": server.weight_limits(futures.weights) + futures.order_limits(),
         "exchangeFilters": [],
         "assets": [{"asset": asset, "marginAvailable": True, "autoAssetExchange": "0"} for asset in assets],
-        "symbols": [_symbol_row(futures, each, status.rules) for each, status in zip(contracts, statuses, strict=True)],
+        "symbols": rows,
     }
 
 
@@ -199,13 +200,13 @@ async def depth(futures: Futures, call: Call) -> dict[str, Any]:
     return market_answers.best_levels(book.sequence, book.bids, book.asks) | {"E": now_ms, "T": now_ms}
 
 
-def _without_spot_fields(row: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in row.items() if name not in _ONLY_IN_SPOT}
-
-
 async def trades(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """Trades of all accounts from an id on, or the latest.  A liquidation is not among them."""
-    return [_without_spot_fields(row) | {"isRPITrade": False} for row in await market_methods.trades(futures, call)]
+    rows = await market_methods.trades(futures, call)
+    for row in rows:
+        del row["isBestMatch"]
+        row["isRPITrade"] = False
+    return rows
 
 
 async def aggregate_trades(futures: Futures, call: Call) -> list[dict[str, Any]]:
@@ -249,7 +250,7 @@ async def _tickers(found: Awaitable[Any], convert: Callable[[dict[str, Any]], di
 
 async def day(futures: Futures, call: Call) -> Any:
     """The last 24 hours of one contract, or of all."""
-    return await _tickers(market_methods.day(futures, call), _without_spot_fields)
+    return await market_methods.day(futures, call, ONLY_IN_SPOT)
 
 
 async def last_price(futures: Futures, call: Call) -> Any:

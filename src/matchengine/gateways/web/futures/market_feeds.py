@@ -8,6 +8,7 @@ from itertools import count
 from typing import Any, Final
 
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
+from matchengine.gateways.web.market.listing import ProductRules
 from matchengine.gateways.web.market.market_answers import TradeEvent
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.market.market_feeds import TICK_S, BookFeed, TradeFeed
@@ -28,11 +29,11 @@ _SLOW_TICKS: Final = 3
 #: For so long, orders may be judged by the marks of a read.
 _MAX_AGE_S: Final = 5.0
 #: The fields of the spot market's events of tickers and trades that futures lack.
-_ONLY_IN_SPOT: Final = frozenset("xbBaA")
+ONLY_IN_SPOT: Final = frozenset("xbBaA")
 
 
 def _ticker(event: Any) -> dict[str, Any]:
-    return {letter: value for letter, value in event.items() if letter not in _ONLY_IN_SPOT}
+    return {letter: value for letter, value in event.items() if letter not in ONLY_IN_SPOT}
 
 
 def aggregate(row: dict[str, Any]) -> dict[str, Any]:
@@ -111,9 +112,7 @@ class _AllMarketsFeed(AllMarketsFeed):
 class ContractData(MarketData):
     """The books and the trades of contracts."""
 
-    suffix = PERPETUAL
-    is_own = staticmethod(is_perpetual)
-    quoted_among = staticmethod(quoted_in_futures)
+    product = ProductRules(PERPETUAL, is_perpetual, quoted_in_futures)
     ticker_feed = _TickerFeed
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
@@ -124,8 +123,7 @@ class ContractData(MarketData):
         return _BookFeed(self.server.reader, symbol)
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
-        server = self.server
-        return _AllMarketsFeed(server.reader, self.history, server.read_each, server.clock, quoted_in_futures)
+        return _AllMarketsFeed(self.table, self.server.clock)
 
 
 class MarkFeed(SharedFeed):

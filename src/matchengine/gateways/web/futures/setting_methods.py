@@ -108,7 +108,9 @@ async def transfer(futures: Futures, call: Call, types: Mapping[str, bool] = _IS
     parameters = call.parameters
     amount = _signed_amount(parameters, is_inwards=is_transfer_inwards(parameters, types))
     asset = parameters.text("asset")
-    if asset not in {contract.terms.asset for contract in await futures.contracts()}:
+    listing = await futures.market_data.table.read_listing()
+    # All contracts have the same asset.
+    if not listing.symbols or asset != listing.markets[listing.symbols[0]].contract_asset:
         detail = wrong("asset", asset, "is not the asset of the contracts")
         raise ApiError(-3027, "Not a valid margin asset.", detail=detail)
     command = call.command(futures_transfer=pb.FuturesTransfer(amount=amount))

@@ -9,11 +9,13 @@ from matchengine.errors import BusyError, RefusedError
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed, BinanceBookFeed, BinanceTradeFeed
 from matchengine.gateways.web.market.charts import Charts
+from matchengine.gateways.web.market.listing import ProductRules
 from matchengine.gateways.web.market.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
-from matchengine.gateways.web.market.markets import futures_name, is_spot
+from matchengine.gateways.web.market.market_table import Market, MarketTable, Wanted
+from matchengine.gateways.web.market.markets import is_spot
 from matchengine.gateways.web.market.recorded_sums import RecordedSums
-from matchengine.gateways.web.market.stand_ins import quoted_in_spot, stand_ins_among
+from matchengine.gateways.web.market.stand_ins import quoted_in_spot
 from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.api_errors import ApiError, not_listed
 from matchengine.gateways.web.server.server import Server
@@ -28,17 +30,12 @@ _MAX_FEEDS: Final = 256
 _MAX_POLLED: Final = 32
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0
-#: How old the statuses of all markets may be.  Bots poll their wallets, and each status is a read.
-_RECENT_S: Final = 10.0
 
 
 class MarketData:
     """What a product knows of its markets in one cluster.  This class is that of the spot market."""
 
-    #: The end of each symbol, which the product's clients leave out.
-    suffix = ""
-    is_own = staticmethod(is_spot)
-    quoted_among = staticmethod(quoted_in_spot)
+    product = ProductRules("", is_spot, quoted_in_spot)
     ticker_feed = TickerFeed
 
     def __init__(self, server: Server) -> None:
@@ -47,25 +44,18 @@ class MarketData:
             server.reader, as_binance=server.as_binance, distant_pasts=server.settings.distant_pasts
         )
         self.charts = Charts(self.history, server.clock)
+        self.table = MarketTable(server, self.history, self.product)
         self.trades = SharedFeeds(self._trade_feed, _MAX_FEEDS)
         self.tickers = SharedFeeds(self._ticker_feed, _MAX_FEEDS)
         self.books = SharedFeeds(self._book_feed, _MAX_FEEDS)
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
-        self._instruments: Sequence[pb.Instrument] = ()
-        self._symbols: list[str] = []
-        #: Whether a symbol is or was a market's.  Symbols that are not listed now are added when a client names them.
+        #: Whether a symbol that a client has named, and that the listing lacks, was ever a market's.
         self._was_listed: dict[str, bool] = {}
-        #: The symbols of the instruments of other products.
-        self.hidden: set[str] = set()
-        #: Those of them that stand in for a market of this product, by that market's name.
-        self._stand_ins: dict[str, str] = {}
-        self._quoted: list[str] = []
-        self._looked_s = -_LOOK_AGAIN_S
+        #: When the listing was read that these answers are about.
+        self._was_listed_s = 0.0
         self._polled_s: dict[str, float] = {}
         # In a test venue, such a feed would have to follow every advance, and each control would wait for it.
         self._max_polled = 0 if server.settings.local_status else _MAX_POLLED
-        self._recent: list[pb.InstrumentStatusResponse] = []
-        self._recent_s = -_RECENT_S
         self._sums: dict[str, RecordedSums] = {}
 
     def recorded_sums(self, symbol: str) -> RecordedSums | None:
@@ -90,7 +80,7 @@ class MarketData:
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
         feed = BinanceAllMarketsFeed if self.server.as_binance else AllMarketsFeed
-        return feed(self.server.reader, self.history, self.server.read_each, self.server.clock)
+        return feed(self.table, self.server.clock)
 
     async def leave_cluster(self, reason: str) -> None:
         """End all feeds."""
@@ -100,105 +90,91 @@ class MarketData:
 
     def forget(self) -> None:
         """Forget the markets of a cluster that another one has replaced."""
-        self._instruments = ()
-        self._symbols = []
-        self._was_listed = {}
-        self.hidden = set()
-        self._stand_ins = {}
-        self._quoted = []
-        self._looked_s = -_LOOK_AGAIN_S
         self._sums = {}
         self.history.forget()
         self.charts = Charts(self.history, self.server.clock)
+        self.table = MarketTable(self.server, self.history, self.product)
 
-    def renew(self, instruments: Sequence[pb.Instrument]) -> None:
-        """Take all instruments of the exchange.  No later response has older symbols or statuses."""
-        if instruments is not self._instruments:
-            self._note_markets(instruments)
-        self._recent_s = -_RECENT_S
+    @property
+    def hidden(self) -> set[str]:
+        """The symbols of the instruments of other products, as they were at the latest read."""
+        return self.table.listing.hidden
 
     async def symbols(self) -> list[str]:
         """The symbols of all markets, as they are now."""
-        listed = await self.server.reader.instruments(listed_only=True)
-        self._note_markets(listed.instruments)
-        return self._symbols
+        return (await self.table.read_listing()).symbols
 
     async def refresh(self, name: str) -> None:
         """Learn whether the market that a client names has been listed or delisted just now."""
-        symbol = name + self.suffix
-        is_still_listed = symbol in self._symbols and await self._has_market(symbol, listed_only=True)
+        symbol = name + self.product.suffix
+        is_still_listed = symbol in self.table.listing.markets and await self._has_market(symbol, listed_only=True)
         if not is_still_listed:
-            await self.symbols()
+            await self.table.read_listing()
 
     async def _has_market(self, symbol: str, *, listed_only: bool) -> bool:
         found = await self.server.reader.instruments(symbol=symbol, listed_only=listed_only)
-        return any(map(self.is_own, found.instruments))
-
-    def _note_markets(self, instruments: Sequence[pb.Instrument]) -> None:
-        self._looked_s = asyncio.get_running_loop().time()
-        self._instruments = instruments
-        own = [*filter(self.is_own, instruments)]
-        self._symbols = [each.symbol for each in own if not each.delisted]
-        self._was_listed = {each.symbol: True for each in own}
-        self.hidden = {each.symbol for each in instruments if not (self.is_own(each) or each.delisted)}
-        stand_ins = stand_ins_among(instruments)
-        self._stand_ins = {name: symbol for name, symbol in stand_ins.items() if symbol in self.hidden}
-        self._quoted = [*self.quoted_among(instruments)]
+        return any(map(self.product.is_own, found.instruments))
 
     async def listed(self, name: str) -> str:
         """The symbol of the market that a client names; ApiError if there is none."""
-        symbol = name + self.suffix
-        if symbol not in self._symbols:
+        symbol = name + self.product.suffix
+        if symbol not in self.table.listing.markets:
             await self._look_again()
-        if symbol not in self._symbols:
+        if symbol not in self.table.listing.markets:
             raise not_listed(symbol)
         return symbol
 
     async def ever_listed(self, name: str) -> str:
         """The same for a read of the past, which also finds a delisted market."""
-        symbol = name + self.suffix
-        if not self._was_listed.get(symbol):
+        symbol = name + self.product.suffix
+        if not self._is_known(symbol):
             await self._look_again()
-        if symbol not in self._was_listed:
-            self._was_listed[symbol] = await self._has_market(symbol, listed_only=False)
-        if not self._was_listed[symbol]:
+        if self._is_known(symbol):
+            return symbol
+        was_listed = self._was_listed
+        if symbol not in was_listed:
+            was_listed[symbol] = await self._has_market(symbol, listed_only=False)
+        if not was_listed[symbol]:
             raise not_listed(symbol)
         return symbol
+
+    def _is_known(self, symbol: str) -> bool:
+        """Whether the gateway can tell without a read that a symbol is or was a market's."""
+        if self._was_listed_s != self.table.listed_s:
+            self._was_listed = {}
+            self._was_listed_s = self.table.listed_s
+        return symbol in self.table.listing.known or self._was_listed.get(symbol, False)
 
     async def quoted(self, name: str, *, or_delisted: bool = False) -> str:
         """The symbol whose public data a client means: that of the market, or else that of its stand-in."""
         try:
             return await (self.ever_listed(name) if or_delisted else self.listed(name))
         except ApiError:
-            if name not in self._stand_ins:
+            if name not in self.table.listing.stand_ins:
                 raise
-        return self._stand_ins[name]
-
-    async def quoted_symbols(self) -> list[str]:
-        """The symbols in a list of the public data of all markets, as they are now."""
-        await self.symbols()
-        return self._quoted
+        return self.table.listing.stand_ins[name]
 
     async def has_stand_in(self, name: str) -> bool:
         """Whether a contract stands in for the market that a client names."""
         await self._look_again()
-        return name in self._stand_ins
+        return name in self.table.listing.stand_ins
 
     def name_of(self, symbol: str) -> str:
         """What the product's clients call a market, or a stand-in."""
-        return futures_name(symbol) if symbol in self.hidden else symbol.removesuffix(self.suffix)
+        return self.table.listing.name_of(symbol)
 
     async def _look_again(self) -> None:
-        if asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
-            await self.symbols()
+        if asyncio.get_running_loop().time() - self.table.listed_s >= _LOOK_AGAIN_S:
+            await self.table.read_listing()
 
     async def symbol_of_stream(self, name: str) -> str:
         """Like :meth:`quoted`, but the name may be in lower case, as streams usually have it."""
-        wanted = name + self.suffix
-        if symbol := _find_any_case(self._symbols, wanted) or _find_any_case(await self.symbols(), wanted):
+        wanted = name + self.product.suffix
+        if symbol := self.table.listing.find_any_case(wanted):
             return symbol
-        if pair := _find_any_case([*self._stand_ins], name):
-            return self._stand_ins[pair]
+        listing = await self.table.read_listing()
+        if symbol := listing.find_any_case(wanted) or listing.stand_in_any_case(name):
+            return symbol
         raise not_listed(name)
 
     def note_change(self, report: ReportRow) -> None:
@@ -236,15 +212,9 @@ class MarketData:
         return await self.history.last_trade(symbol, await self.sequence_of(symbol))
 
     async def statuses(self, symbols: Sequence[str]) -> list[pb.InstrumentStatusResponse]:
-        """The instrument, the phase and the rules of each market."""
-        return await self.server.read_each(symbols, self.server.reader.instrument_status)
-
-    async def recent_statuses(self) -> list[pb.InstrumentStatusResponse]:
-        """The statuses of all markets, as they were a few seconds ago at most."""
-        if (now_s := asyncio.get_running_loop().time()) - self._recent_s >= _RECENT_S:
-            self._recent = await self.statuses(await self.symbols())
-            self._recent_s = now_s
-        return self._recent
+        """The instrument, the phase and the rules of each market.  Requests share them, so change none."""
+        markets = await self.table.read(symbols, Wanted(status=True))
+        return await self.table.answers("status", markets, Market.status)
 
 
 class Product(Protocol):
@@ -252,8 +222,3 @@ class Product(Protocol):
 
     server: Server
     market_data: MarketData
-
-
-def _find_any_case(symbols: Sequence[str], name: str) -> str:
-    # Two symbols may differ in nothing else.
-    return name if name in symbols else next((each for each in symbols if each.lower() == name.lower()), "")

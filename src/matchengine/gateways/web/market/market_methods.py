@@ -2,8 +2,9 @@
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
+from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
@@ -16,6 +17,7 @@ from matchengine.gateways.web.market.candles import DAY_MS, INTERVALS, first_sta
 from matchengine.gateways.web.market.charts import ChartKey
 from matchengine.gateways.web.market.market_data import Product
 from matchengine.gateways.web.market.market_history import where_kept
+from matchengine.gateways.web.market.market_table import Market, Selection, Wanted
 from matchengine.gateways.web.server.api_errors import ApiError, invalid, missing, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
@@ -60,7 +62,7 @@ async def server_time(product: Product, _call: Call) -> dict[str, int]:
 async def system_status(product: Product, _call: Call) -> dict[str, Any]:
     """Whether the cluster answers."""
     try:
-        await asyncio.wait_for(product.market_data.symbols(), TIMEOUT_S)
+        await asyncio.wait_for(product.market_data.table.read_listing(), TIMEOUT_S)
     except MatchEngineError, TimeoutError:
         return {"status": 1, "msg": "system_maintenance"}
     return {"status": 0, "msg": "normal"}
@@ -78,9 +80,35 @@ async def chosen_symbols(product: Product, call: Call, weigh: Callable[[list[str
             raise ApiError(-1151, "Symbol is present multiple times in the list.")
         chosen = [await product.market_data.quoted(name) for name in dict.fromkeys(names)]
     else:
-        chosen = await product.market_data.quoted_symbols()
+        chosen = (await product.market_data.table.read_listing()).quoted
     product.server.limiter.charge(call.client, weigh(chosen))
     return await _with_status(product, parameters, chosen)
+
+
+async def chosen_markets(product: Product, call: Call, wanted: Wanted) -> list[Market]:
+    """What is ``wanted`` of the markets of :func:`chosen_symbols`.  A request about all of them is one read."""
+    parameters = call.parameters
+    table = product.market_data.table
+    if parameters.has("symbol") or parameters.has("symbols"):
+        return await table.read(await chosen_symbols(product, call), wanted)
+    if not parameters.has("symbolStatus"):
+        return await all_markets(product, call, attrgetter("quoted"), wanted)
+    found = await all_markets(product, call, attrgetter("quoted"), wanted._replace(status=True))
+    status = _wanted_status(parameters)
+    return [market for market in found if markets.status_of(market.status().rules) == status]
+
+
+async def all_markets(product: Product, call: Call, select: Selection, wanted: Wanted) -> list[Market]:
+    """:meth:`MarketTable.read_all`.  Each market adds to the weight of the request."""
+    table = product.market_data.table
+    limiter = product.server.limiter
+    # Before the read, so that a client beyond its limit causes none.
+    expected = len(select(table.listing))
+    limiter.charge(call.client, expected)
+    found = await table.read_all(select, wanted)
+    if len(found) != expected:
+        limiter.charge(call.client, len(found), in_place_of=expected)
+    return found
 
 
 def require_one_of(parameters: Parameters, *names: str) -> None:
@@ -101,12 +129,16 @@ async def _with_status(product: Product, parameters: Parameters, chosen: list[st
     """The markets that have the ``symbolStatus``, if one is asked for; ApiError if a single one has another."""
     if not parameters.has("symbolStatus"):
         return chosen
-    wanted = parameters.choice("symbolStatus", markets.STATUS_NAMES, ApiError(-1122, "Invalid symbolStatus."))
+    wanted = _wanted_status(parameters)
     found = zip(chosen, await product.market_data.statuses(chosen), strict=True)
     matching = [symbol for symbol, status in found if markets.status_of(status.rules) == wanted]
     if parameters.has("symbol") and not matching:
         raise ApiError(-1220, "The symbol's status does not match the requested symbolStatus.")
     return matching
+
+
+def _wanted_status(parameters: Parameters) -> str:
+    return parameters.choice("symbolStatus", markets.STATUS_NAMES, ApiError(-1122, "Invalid symbolStatus."))
 
 
 async def depth(product: Product, call: Call) -> dict[str, Any]:
@@ -194,35 +226,28 @@ async def average_price(product: Product, call: Call) -> dict[str, Any]:
 # --- tickers -------------------------------------------------------------------------------
 
 
-async def _tickers(
-    product: Product,
-    call: Call,
-    read: Callable[[str], Awaitable[dict[str, Any]]],
-    weigh: Callable[[list[str]], int] = len,
-) -> Any:
-    """The row of the market that ``symbol`` names, or else a list of rows."""
-    rows = await product.server.read_each(await chosen_symbols(product, call, weigh), read)
-    for row in rows:
-        row["symbol"] = product.market_data.name_of(row["symbol"])
-    return rows[0] if call.parameters.has("symbol") else rows
-
-
-async def day(product: Product, call: Call) -> Any:
-    """The last 24 hours of one market, or of several."""
+async def day(product: Product, call: Call, omitted: Container[str] = ()) -> Any:
+    """The last 24 hours of one market, or of several, without the fields that have the ``omitted`` letters."""
     market_data = product.market_data
-    # The charts of all markets would leave no room for others.
-    read_day = market_data.charts.day if call.parameters.has("symbol") else market_data.history.day
+    clock = product.server.clock
+    letters = "".join(each for each in _letters(call.parameters, tickers.OF_DAY) if each not in omitted)
 
-    async def read(symbol: str) -> dict[str, Any]:
+    if call.parameters.has("symbol"):
+        (symbol,) = await chosen_symbols(product, call)
         sequence = await market_data.sequence_of(symbol)
-        since_ms = tickers.start_of_day(product.server.clock.now_ms())
-        book, (window, last) = await asyncio.gather(market_data.depth(symbol), read_day(symbol, since_ms, sequence))
-        return answers.ticker_row(
-            answers.day_fields(symbol, window, last, book, product.server.clock.now_ms()), letters
-        )
+        since_ms = tickers.start_of_day(clock.now_ms())
+        reads = market_data.depth(symbol), market_data.charts.day(symbol, since_ms, sequence)
+        book, (window, last) = await asyncio.gather(*reads)
+        fields = answers.day_fields(market_data.name_of(symbol), window, last, book, clock.now_ms())
+        return answers.ticker_row(fields, letters)
 
-    letters = _letters(call.parameters, tickers.OF_DAY)
-    return await _tickers(product, call, read)
+    def row_of(market: Market) -> dict[str, Any]:
+        return answers.ticker_row(answers.day_fields(market.name, *market.window(), market.book(), 0), letters)
+
+    wanted = Wanted(book="b" in letters, window_start_ms=tickers.start_of_day(clock.now_ms()))
+    rows = await market_data.table.answers(("day", letters), await chosen_markets(product, call, wanted), row_of)
+    now = {"closeTime": clock.now_ms()}
+    return [row | now for row in rows]
 
 
 def _letters(parameters: Parameters, full: str) -> str:
@@ -265,7 +290,8 @@ async def _windows(product: Product, call: Call, start_ms: int, close_ms: int) -
     async def read(symbol: str) -> dict[str, Any]:
         last = await product.market_data.last_trade(symbol)
         window = await product.market_data.history.window(last, start_ms, is_chosen=True)
-        return answers.ticker_row(answers.day_fields(symbol, window, last.trade, pb.DepthResponse(), close_ms), letters)
+        name = product.market_data.name_of(symbol)
+        return answers.ticker_row(answers.day_fields(name, window, last.trade, pb.DepthResponse(), close_ms), letters)
 
     def weigh(symbols: list[str]) -> int:
         if len(symbols) > _MAX_WINDOWS:
@@ -277,25 +303,37 @@ async def _windows(product: Product, call: Call, start_ms: int, close_ms: int) -
     if not (call.parameters.has("symbol") or call.parameters.has("symbols")):
         raise missing("symbol", "either symbol or symbols is needed")
     letters = _letters(call.parameters, tickers.OF_WINDOW)
-    return await _tickers(product, call, read, weigh)
+    rows = await product.server.read_each(await chosen_symbols(product, call, weigh), read)
+    return rows[0] if call.parameters.has("symbol") else rows
+
+
+async def _of_books(product: Product, call: Call, row_of: Callable[[str, pb.DepthResponse], dict[str, Any]]) -> Any:
+    """``row_of(name, book)`` for the market that ``symbol`` names, or else a list of rows."""
+    market_data = product.market_data
+    if call.parameters.has("symbol"):
+        (symbol,) = await chosen_symbols(product, call)
+        return row_of(market_data.name_of(symbol), await market_data.depth(symbol))
+    found = await chosen_markets(product, call, Wanted(book=True))
+    return await market_data.table.answers(row_of, found, lambda market: row_of(market.name, market.book()))
+
+
+def _price_row(name: str, book: pb.DepthResponse) -> dict[str, Any]:
+    return {"symbol": name, "price": fixed(book.last_price)}
+
+
+def _best_row(name: str, book: pb.DepthResponse) -> dict[str, Any]:
+    return answers.best_prices(name, answers.pairs(book.bids), answers.pairs(book.asks))
+
+
+def _best_row_with_update_id(name: str, book: pb.DepthResponse) -> dict[str, Any]:
+    return _best_row(name, book) | {"lastUpdateId": book.sequence}
 
 
 async def last_price(product: Product, call: Call) -> Any:
     """The price of the last trade."""
-
-    async def read(symbol: str) -> dict[str, str]:
-        book = await product.market_data.depth(symbol)
-        return {"symbol": symbol, "price": fixed(book.last_price)}
-
-    return await _tickers(product, call, read)
+    return await _of_books(product, call, _price_row)
 
 
 async def best_prices(product: Product, call: Call, *, with_update_id: bool = False) -> Any:
     """The best prices of the books."""
-
-    async def read(symbol: str) -> dict[str, Any]:
-        book = await product.market_data.depth(symbol)
-        row = answers.best_prices(symbol, answers.pairs(book.bids), answers.pairs(book.asks))
-        return row | {"lastUpdateId": book.sequence} if with_update_id else row
-
-    return await _tickers(product, call, read)
+    return await _of_books(product, call, _best_row_with_update_id if with_update_id else _best_row)

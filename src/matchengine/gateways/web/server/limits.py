@@ -130,9 +130,11 @@ class RequestLimiter:
         used = {"count": self.used_weight(client)} if client else {}
         return [weight_row(self._max_weight) | used] if self._max_weight else []
 
-    def charge(self, client: str, weight: int) -> None:
-        """Count work for a client."""
+    def charge(self, client: str, weight: int, *, in_place_of: int = 0) -> None:
+        """Count work for a client, which may replace a weight that was charged in advance."""
         used = self._weights.present()
+        if in_place_of:
+            used[client] = max(used[client] - in_place_of, 0)
         # A request that is heavier than the limit takes a whole minute's, or else no waiting would help it.
         if used[client] + min(weight, self._max_weight) > self._max_weight > 0:
             text = f"Too much request weight used; current limit is {self._max_weight} request weight per 1 MINUTE."

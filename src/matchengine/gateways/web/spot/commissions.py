@@ -1,5 +1,6 @@
 """Fee rates in the forms that Binance has for them.  There are no taxes, discounts, or rates by side."""
 
+from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final
 
@@ -20,10 +21,14 @@ _NO_DISCOUNT: Final = {
 
 def rates(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, str]:
     """What an account pays as ``maker`` and as ``taker``, as parts of the notional; below 0 for a rebate."""
+    return _rates(market, fees_in(account, market.instrument.symbol))
+
+
+def _rates(market: pb.InstrumentStatusResponse, own: pb.AccountFees | None) -> dict[str, str]:
     rules = market.rules
     if not (rules.positions or market.instrument.HasField("assets")):
         return _NO_RATES
-    if own := fees_in(account, market.instrument.symbol):
+    if own:
         millionths = {"maker": own.maker_fee, "taker": own.taker_fee}
     else:
         millionths = {"maker": rules.maker_fee - rules.maker_rebate, "taker": rules.taker_fee}
@@ -35,10 +40,15 @@ def max_rate(market: pb.InstrumentStatusResponse) -> Decimal:
     return Decimal(market.instrument.assets.max_fee) / _MILLION
 
 
-def fee_row(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, str]:
-    """A row of ``asset/tradeFee``."""
-    by_role = {f"{role}Commission": rate for role, rate in rates(market, account).items()}
-    return {"symbol": market.instrument.symbol, **by_role}
+def fee_rows(markets: Iterable[pb.InstrumentStatusResponse], account: pb.AccountResponse) -> list[dict[str, str]]:
+    """The answer to ``asset/tradeFee``."""
+    own = {each.symbol: each for each in reversed(account.fees)}
+    rows = []
+    for market in markets:
+        symbol = market.instrument.symbol
+        by_role = {f"{role}Commission": rate for role, rate in _rates(market, own.get(symbol)).items()}
+        rows.append({"symbol": symbol, **by_role})
+    return rows
 
 
 def for_order(market: pb.InstrumentStatusResponse, account: pb.AccountResponse) -> dict[str, Any]:

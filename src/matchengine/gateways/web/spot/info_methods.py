@@ -3,13 +3,13 @@
 import asyncio
 from typing import Any, Final
 
-from matchengine.gateways.web.market.market_methods import chosen_symbols, list_in, require_one_of
+from matchengine.gateways.web.market.market_methods import chosen_markets, list_in, require_one_of
+from matchengine.gateways.web.market.market_table import Market, Wanted
 from matchengine.gateways.web.market.markets import ListedMarket, futures_name, is_spot, market_of, status_of
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.spot import commissions, filters
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade_modes
 from matchengine.gateways.web.spot.spot import Spot
-from matchengine.v1 import exchange_pb2 as pb
 
 #: Binance announces this many for nearly all assets.
 _STAND_IN_DECIMALS: Final = 8
@@ -50,22 +50,22 @@ def _symbol_row(spot: Spot, market: ListedMarket) -> dict[str, Any]:
     }
 
 
-async def _statuses(spot: Spot, call: Call) -> list[pb.InstrumentStatusResponse]:
+async def _markets(spot: Spot, call: Call, wanted: Wanted) -> list[Market]:
     if call.parameters.has("symbol"):
         await spot.market_data.refresh(call.parameters.peek("symbol"))
     elif call.parameters.has("symbols"):
         await spot.market_data.symbols()  # a market may have been listed or delisted just now
-    return await spot.market_data.statuses(await chosen_symbols(spot, call))
+    return await chosen_markets(spot, call, wanted)
 
 
-async def _quoted_market(spot: Spot, status: pb.InstrumentStatusResponse) -> ListedMarket:
+def _quoted_market(spot: Spot, market: Market) -> ListedMarket:
     """The market of a pair, or the pair that a contract stands in for."""
+    status = market.status()
     instrument = status.instrument
     if is_spot(instrument):
         return spot.market_of(status)
-    (contract,) = (await spot.server.reader.contracts(instrument.symbol)).contracts
     # A bot may size its orders in the contract by these filters.
-    status.rules.min_amount = contract.terms.min_notional
+    status.rules.min_amount = market.contract().terms.min_notional
     name = futures_name(instrument.symbol)
     quote = instrument.contract_asset
     base = name.removesuffix(quote) or name
@@ -79,8 +79,10 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
         require_one_of(parameters, "symbol", "symbols", name)
     permission = parameters.optional("permissions") or "SPOT"
     permissions = list_in(parameters, "permissions") if permission.startswith("[") else [permission]
-    found = [await _quoted_market(spot, status) for status in await _statuses(spot, call)]
-    rows = [_symbol_row(spot, market) for market in found if "SPOT" in permissions]
+    found = await _markets(spot, call, Wanted(status=True, contract=True))
+    rows = await spot.market_data.table.answers(
+        _symbol_row, found if "SPOT" in permissions else [], lambda each: _symbol_row(spot, _quoted_market(spot, each))
+    )
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
     limits = spot.server.weight_limits(spot.weights) + spot.order_limits()
@@ -96,10 +98,11 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
 async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
     """The account's fee rates in one market or in all."""
     account = await spot.server.reader_of(call).account_status(omit_settled=True)
-    statuses = await _statuses(spot, call)
+    found = await _markets(spot, call, Wanted(status=True))
+    statuses = await spot.market_data.table.answers("status", found, Market.status)
     if call.parameters.has("symbol"):
         await spot.market_data.listed(call.parameters.text("symbol"))  # a stand-in has no fees as a pair
-    return [commissions.fee_row(status, account) for status in statuses if is_spot(status.instrument)]
+    return commissions.fee_rows([status for status in statuses if is_spot(status.instrument)], account)
 
 
 async def order_rate(spot: Spot, call: Call) -> list[dict[str, Any]]:

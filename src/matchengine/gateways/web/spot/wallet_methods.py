@@ -5,9 +5,11 @@ No key can deposit or withdraw: the operator moves all money.
 
 import asyncio
 from decimal import Decimal
+from operator import attrgetter
 from typing import Any, Final
 
-from matchengine.gateways.web.market.markets import ListedMarket, market_of
+from matchengine.gateways.web.market.listing import Listing
+from matchengine.gateways.web.market.market_table import MarketTable, Wanted
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import ZERO, fixed, total
 from matchengine.gateways.web.spot.balances import read_account
@@ -19,6 +21,7 @@ _NO_RIGHTS: Final = (
 )
 _NO_PRODUCTS: Final = ("isMarginEnabled", "isOptionsEnabled", "isPortfolioMarginRetailEnabled")
 _NOTHING: Final = fixed(ZERO)
+_EMPTY: Final = {"free": _NOTHING, "locked": _NOTHING}
 #: Money is only free or locked, and ``locked`` includes reserved withdrawals.
 _OTHER_STATES: Final = dict.fromkeys(("freeze", "withdrawing", "ipoable"), _NOTHING)
 
@@ -70,21 +73,19 @@ async def fees_in_bnb(spot: Spot, call: Call) -> dict[str, bool]:
     return {"spotBNBBurn": False, "interestBNBBurn": False}
 
 
-async def _wallet(spot: Spot, call: Call) -> tuple[dict[str, dict[str, str]], list[ListedMarket]]:
-    """The balance of every asset by its name, also of those that only a market names, and all markets."""
-    quote = spot.server.settings.quote
-    (_, rows), statuses = await asyncio.gather(
-        read_account(spot.server.reader_of(call), quote), spot.market_data.recent_statuses()
+async def _wallet(spot: Spot, call: Call) -> tuple[dict[str, dict[str, str]], Listing]:
+    """The balance of every asset by its name, also of those that only a market names, and the listing."""
+    (_, rows), listing = await asyncio.gather(
+        read_account(spot.server.reader_of(call), spot.server.settings.quote), spot.market_data.table.read_listing()
     )
-    markets = [market_of(status, quote) for status in statuses]
-    empty = {name: {"free": _NOTHING, "locked": _NOTHING} for each in markets for name in (each.base, each.quote)}
-    return empty | {row.pop("asset"): row for row in rows}, markets
+    empty = dict.fromkeys(listing.traded_assets, _EMPTY)
+    return empty | {row.pop("asset"): row for row in rows}, listing
 
 
 async def coins(spot: Spot, call: Call) -> list[dict[str, Any]]:
     """All assets with the account's balances."""
-    balances, markets = await _wallet(spot, call)
-    traded = {name for market in markets for name in (market.base, market.quote)}
+    balances, listing = await _wallet(spot, call)
+    traded = listing.traded_assets
     closed = {"depositAllEnable": False, "withdrawAllEnable": False, "networkList": [], "isLegalMoney": False}
     others = _OTHER_STATES | {"ipoing": _NOTHING, "storage": _NOTHING}
     return [
@@ -111,13 +112,18 @@ def _asked_for(call: Call) -> tuple[str, bool]:
 async def owned_assets(spot: Spot, call: Call) -> list[dict[str, str]]:
     """The balances above 0, of one asset or of all."""
     asset, needs_value = _asked_for(call)
-    balances, markets = await _wallet(spot, call)
+    table = spot.market_data.table
+    (_, balances), listing = await asyncio.gather(
+        read_account(spot.server.reader_of(call), spot.server.settings.quote, omit_zeros=True), table.read_listing()
+    )
+    places = listing.traded_assets
+    rates = await _rates_in_btc(table, listing) if needs_value else {}
     rows = []
-    rates = _rates_in_btc(markets) if needs_value else {}
-    for name, balance in balances.items():
-        if asset in ("", name) and (owned := total(*map(Decimal, balance.values()))) > 0:
+    for balance in sorted(balances, key=lambda each: places.get(each["asset"], len(places))):
+        name = balance["asset"]
+        if asset in ("", name) and (owned := total(Decimal(balance["free"]), Decimal(balance["locked"]))) > 0:
             value = f"{owned * rates.get(name, ZERO):.8f}"
-            rows.append({"asset": name, **balance, **_OTHER_STATES, "btcValuation": value})
+            rows.append({**balance, **_OTHER_STATES, "btcValuation": value})
     return rows
 
 
@@ -128,9 +134,12 @@ async def funding_assets(spot: Spot, call: Call) -> list[dict[str, str]]:
     return []
 
 
-def _rates_in_btc(markets: list[ListedMarket]) -> dict[str, Decimal]:
+async def _rates_in_btc(table: MarketTable, listing: Listing) -> dict[str, Decimal]:
     """The value of each asset at last prices, by its market with BTC or else through one other asset."""
-    prices = {(each.base, each.quote): price for each in markets if (price := Decimal(each.status.last_price or 0))}
+    markets = await table.read_all(attrgetter("symbols"), Wanted(book=True))
+    last_prices = await table.answers("last price", markets, lambda market: Decimal(market.book().last_price))
+    pairs = [listing.pairs.get(market.symbol) for market in markets]
+    prices = {(pair.base, pair.quote): price for pair, price in zip(pairs, last_prices, strict=True) if pair and price}
     prices |= {(quote, base): 1 / price for (base, quote), price in prices.items()}
     direct = {asset: price for (asset, other), price in prices.items() if other == "BTC"}
     indirect = {asset: price * direct[other] for (asset, other), price in prices.items() if other in direct}
