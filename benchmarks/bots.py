@@ -65,6 +65,12 @@ class Bot:
         target = path if path.startswith("/") else f"{self._API}/{path}"
         return self._requests.send(method, f"{target}?{signed(self._secret, query)}", self._key)
 
+    async def get(self, path: str) -> None:
+        await self._requests.send("GET", f"{self._API}/{path}", self._key)
+
+    async def get_signed(self, path: str, query: str = "") -> None:
+        await self._signed("GET", path, query)
+
     async def _order(self, path: str, number: int, is_buy: int, distance: int, more: str = "") -> int:
         terms = f"{_terms(is_buy, distance)}&type=LIMIT&timeInForce=GTC&newClientOrderId=o{number}"
         body = await self._signed("POST", path, f"{terms}{more}")
