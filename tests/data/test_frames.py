@@ -55,8 +55,8 @@ def test_tables_of_an_instrument_with_another_tick_size_can_be_joined():
 
 
 def test_reports_have_null_where_there_is_no_value():
-    report = pb.Report(exec_type="0", side=pb.SIDE_BUY, cl_ord_id=7, leaves_qty="5")
-    (row,) = report_table([report], 12).drop("time").to_pylist()
+    report = pb.Report(sequence=12, exec_type="0", side=pb.SIDE_BUY, cl_ord_id=7, leaves_qty="5")
+    (row,) = report_table([report]).drop("time").to_pylist()
     assert (row["sequence"], row["exec_type"], row["side"], row["leaves_qty"]) == (12, "0", "buy", 5)
     assert row["price"] is row["last_px"] is row["trade_id"] is row["reason"] is None
 

@@ -225,8 +225,10 @@ def journal(reader):
 
 def postgres_rows(reader):
     """The cells that the exporter copies into the table ``orders``.  tests/export has a real server."""
-    reports = [report for entries in journal(reader) for reports in accepted_slices(entries) for report in reports]
-    columns = {column.name: column.values(reports) for column in EXPORTED_COLUMNS["orders"]}
+    slices = [reports for entries in journal(reader) for reports in accepted_slices(entries)]
+    columns = {
+        each.name: [cell for rows in slices for cell in each.values(rows)] for each in EXPORTED_COLUMNS["orders"]
+    }
     return [dict(zip(columns, cells, strict=True)) for cells in zip(*columns.values(), strict=True)]
 
 

@@ -18,8 +18,9 @@ from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import FuturesPosition, PositionsResponse
 from matchengine.v1.journal_pb2 import ReportPage
-from matchengine.venue.client.columns import position_side_name
 from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.history_pages import futures_of
+from matchengine.venue.decoder.words import position_side_name
 
 app = App(
     name="futures",
@@ -144,10 +145,10 @@ def history(
     print_rows = row_printer(FUTURES_TABLE, FUTURES_CSV, json=json, csv=csv)
 
     def print_page(page: ReportPage) -> None:
-        print_rows([report for report in page.reports if report.HasField("futures")])
+        print_rows([report for report in page.reports if report.HasField("futures")] if json else futures_of(page))
 
     async def read(reader: ExchangeReader) -> Exit:
-        pages = reader.pages(reader.past_reports, symbol=symbol, all_accounts=all_accounts, **bounds)
+        pages = reader.pages(reader.past_reports, symbol=symbol, all_accounts=all_accounts, packed=not json, **bounds)
         return await print_pages(pages, print_page, "older reports")
 
     return with_reader(addresses, tls, read, account=account)

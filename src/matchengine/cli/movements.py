@@ -23,6 +23,7 @@ from matchengine.cli.past import (
 from matchengine.util.printable import json_line
 from matchengine.venue.client.columns import MOVEMENT_COLUMNS, STATEMENT_COLUMNS
 from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.history_pages import movements_of
 
 _Asset = Annotated[str, Parameter(help="Show only this asset.")]
 
@@ -63,8 +64,12 @@ def movements(
 
     async def read(reader: ExchangeReader) -> Exit:
         if not follow:
-            pages = reader.pages(reader.past_movements, asset=asset, all_accounts=all_accounts, **bounds)
-            return await print_pages(pages, lambda page: print_rows(list(page.movements)), "older movements")
+            pages = reader.pages(
+                reader.past_movements, asset=asset, all_accounts=all_accounts, packed=not json, **bounds
+            )
+            return await print_pages(
+                pages, lambda page: print_rows(page.movements if json else movements_of(page)), "older movements"
+            )
         async for row in reader.movements(asset=asset, all_accounts=all_accounts):
             print_rows([row])
             sys.stdout.flush()

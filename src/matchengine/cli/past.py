@@ -31,12 +31,14 @@ from matchengine.errors import RefusedError
 from matchengine.replication.client.nodes.channel_pool import ClusterIdentity
 from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.arguments import PageArguments
 from matchengine.venue.client.columns import Column
 from matchengine.venue.client.exchange import ExchangeReader
+from matchengine.venue.client.history_pages import reports_of
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
 
-type PrintRows = Callable[[Sequence[Any]], None]
+type PrintRows = Callable[[Any], None]
 
 Csv = Annotated[
     Flag, Parameter(help="Print CSV. Text that a spreadsheet would execute or alter is prefixed with an apostrophe.")
@@ -112,13 +114,15 @@ def executions(
         raise ValueError(f"--from {first} is a sequence, which cannot be combined with filters; give a time instead")
     bounds = paging(since, to, last)
     require_one_format(json=json, csv=csv)
-    print_reports = CsvRows(REPORT_CSV) if csv else lambda reports: _print_lines(reports, has_accounts=all_accounts)
+    print_csv = CsvRows(REPORT_CSV)
 
-    def print_page(page: Any) -> None:
+    def print_page(page: ReportPage | pb.ExecutionsResponse) -> None:
         if json:
             print(to_json(page))
+        elif csv:
+            print_csv(reports_of(page) if isinstance(page, ReportPage) else [*page.reports])
         else:
-            print_reports(list(page.reports))
+            _print_lines(page.reports, has_accounts=all_accounts)
 
     async def read(reader: ExchangeReader) -> Exit:
         if is_selected or (csv and first == 1):
@@ -129,6 +133,7 @@ def executions(
                 cl_ord_id=id_,
                 order_id=order_id,
                 all_accounts=all_accounts,
+                packed=csv,
                 **bounds,
             )
             return await print_pages(pages, print_page, "older reports")

@@ -16,6 +16,7 @@ from matchengine.venue.client.columns import (
     TRADE_COLUMNS,
     CellType,
     Column,
+    Rows,
 )
 
 #: How the values of some kinds are written.
@@ -29,7 +30,7 @@ _REPORT_CELLS: Final = {
     "busted": BUSTED,
     "client_id": Column("client_id", CellType.TEXT, lambda report: report.text_id or str(report.cl_ord_id or "")),
     "orig_client_id": Column("orig_client_id", CellType.TEXT, lambda r: r.orig_text_id or str(r.orig_cl_ord_id or "")),
-    "partner": Column("partner", CellType.TEXT, lambda report: str(report.partner or "")),
+    "partner": Column("partner", CellType.TEXT),
     "status": Column("status", CellType.WORD, status_words),
     "attributes": Column("attributes", CellType.WORD, lambda report: ", ".join(attributes(report))),
 }
@@ -69,9 +70,9 @@ class CsvRows:
         self._columns = columns
         self._header = [[column.name for column in columns]]
 
-    def __call__(self, rows: Sequence[Any]) -> None:
+    def __call__(self, rows: Rows) -> None:
         """Print the next rows."""
-        formats: _Formats = {CellType.TIME: _iso_time, CellType.TEXT: spreadsheet_text, CellType.FLAG: json_line}
+        formats: _Formats = {CellType.TIME: _iso_time, CellType.TEXT: _as_text, CellType.FLAG: json_line}
         cells = [_cells(column, rows, formats) for column in self._columns]
         csv.writer(csv_output(), lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
         self._header = []
@@ -85,7 +86,7 @@ class TableRows:
         self._widths = [len(column.name) for column in columns]
         self._header = [[column.name for column in columns]]
 
-    def __call__(self, rows: Sequence[Any]) -> None:
+    def __call__(self, rows: Rows) -> None:
         """Print the next rows."""
         cells = [_cells(column, rows, {CellType.TIME: moment, CellType.TEXT: printable}) for column in self._columns]
         self._widths = [max([width, *map(len, each)]) for width, each in zip(self._widths, cells, strict=True)]
@@ -98,9 +99,13 @@ class TableRows:
         self._header = []
 
 
-def _cells(column: Column, rows: Sequence[Any], formats: _Formats) -> list[str]:
+def _cells(column: Column, rows: Rows, formats: _Formats) -> list[str]:
     text = formats.get(column.kind, str)
     return ["" if value is None else text(value) for value in column.values(rows)]
+
+
+def _as_text(value: str | int) -> str:
+    return spreadsheet_text(str(value))
 
 
 def _iso_time(time_ns: int) -> str:

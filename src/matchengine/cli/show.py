@@ -15,8 +15,8 @@ from matchengine.exchange.full_reports import REJECTIONS, ReportStatus, ReportTy
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import arguments
-from matchengine.venue.client.columns import position_side_name
 from matchengine.venue.client.complete_reports import report_of
+from matchengine.venue.decoder.words import position_side_name
 
 _EXEC_TYPES: Final[Mapping[str, str]] = {
     ReportType.NEW: "new",

@@ -5,7 +5,7 @@ their feeds, which are the parts of the journal that viewers and traders may rea
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Mapping
 from contextlib import aclosing
 from pathlib import Path
 from typing import Any, Final, NamedTuple
@@ -26,13 +26,19 @@ from matchengine.v1.journal_pb2 import BatchesRequest
 from matchengine.venue.client import landmarks
 from matchengine.venue.client.columns import FUTURES_COLUMNS, MOVEMENT_COLUMNS, Column
 from matchengine.venue.client.drop_copy import LogEntries, drop_copy
-from matchengine.venue.client.feed_batches import ReportBatch
+from matchengine.venue.client.feed_batches import names_in, packed_reports, packed_trades
 from matchengine.venue.client.feeds import FeedNodes, report_batches, trade_batches
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.decoder.futures import futures_in
+from matchengine.venue.decoder.movements import MovementRows
+from matchengine.venue.decoder.reports import ReportRows
+from matchengine.venue.decoder.rows import PackedRows
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.typed_movements import symbols_of
 
 #: The tables of an archive of everything: their columns, and what makes their rows.
-JOURNAL_TABLES: Final[dict[str, tuple[Mapping[str, Column], Callable[[LogEntries], Iterator[Sequence[Any]]]]]] = {
+JOURNAL_TABLES: Final[dict[str, tuple[Mapping[str, Column], Callable[[LogEntries], Iterator[PackedRows]]]]] = {
     "trades": (journal_rows.ALL_TRADE_COLUMNS, journal_rows.trade_slices),
     "reports": (journal_rows.ALL_REPORT_COLUMNS, journal_rows.report_slices),
     "movements": (journal_rows.ALL_MOVEMENT_COLUMNS, journal_rows.movement_slices),
@@ -174,8 +180,9 @@ class ArchivedTrades(ArchivedFeed):
         async with aclosing(trade_batches(self._nodes, self.name, after, last or NO_LANDMARK)) as batches:
             async for batch in batches:
                 if batch.gap or batch.count:
-                    last = Landmark(batch.last_id, batch.trades[-1].exchange_time) if batch.count else NO_LANDMARK
-                yield FeedRows(trade_table(batch.trades), batch.sequence, batch.gap, batch.complete_since, last)
+                    last = Landmark(batch.last_id, batch.last_time) if batch.count else NO_LANDMARK
+                rows = trade_table(packed_trades(batch))
+                yield FeedRows(rows, batch.sequence, batch.gap, batch.complete_since, last)
 
     async def _check(self, channel: grpc.aio.Channel, position: int, last: Landmark) -> bool | None:
         return await landmarks.has_trades(channel, self.name, position, last)
@@ -199,11 +206,11 @@ class ArchivedReports(ArchivedFeed):
             async for batch in batches:
                 if time := batch.last_time:
                     last = Landmark(batch.sequence, time)
-                yield FeedRows(self._rows(batch), batch.sequence, batch.gap, batch.complete_since, last)
+                rows = self._rows(packed_reports(batch))
+                yield FeedRows(rows, batch.sequence, batch.gap, batch.complete_since, last)
 
-    def _rows(self, batch: ReportBatch) -> pa.Table:
-        reports = batch.rows()
-        return with_unknown_busts(report_table(reports, batch.sequence - len(reports) + 1))
+    def _rows(self, packed: pb.PackedReports) -> pa.Table:
+        return with_unknown_busts(report_table(ReportRows(packed.full, *names_in(packed))))
 
     async def _check(self, channel: grpc.aio.Channel, position: int, last: Landmark) -> bool | None:
         return await landmarks.has_reports(channel, self._reader.account, "", position, last)
@@ -215,8 +222,11 @@ class ArchivedMovements(ArchivedReports):
     kind = "movements"
     schema = column_table(MOVEMENT_COLUMNS, []).schema
 
-    def _rows(self, batch: ReportBatch) -> pa.Table:
-        return column_table(MOVEMENT_COLUMNS, batch.movements())
+    def _rows(self, packed: pb.PackedReports) -> pa.Table:
+        instruments, assets = names_in(packed)
+        return column_table(
+            MOVEMENT_COLUMNS, MovementRows(loops.movements(packed.full), symbols_of(instruments), assets)
+        )
 
 
 class ArchivedFutures(ArchivedReports):
@@ -225,8 +235,8 @@ class ArchivedFutures(ArchivedReports):
     kind = "futures"
     schema = column_table(FUTURES_COLUMNS, []).schema
 
-    def _rows(self, batch: ReportBatch) -> pa.Table:
-        return column_table(FUTURES_COLUMNS, [report for report in batch.rows() if report.futures is not None])
+    def _rows(self, packed: pb.PackedReports) -> pa.Table:
+        return column_table(FUTURES_COLUMNS, futures_in(packed.full, *names_in(packed)))
 
 
 class ArchivedBooks(ArchivedFeed):

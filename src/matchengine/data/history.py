@@ -14,7 +14,6 @@ import pyarrow as pa
 from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table
 from matchengine.errors import GapError
 from matchengine.sync import ExchangeReader
-from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.arguments import Duration, Time
 from matchengine.venue.client.columns import (
     BUSTED,
@@ -24,6 +23,8 @@ from matchengine.venue.client.columns import (
     STATEMENT_COLUMNS,
     TRADE_COLUMNS,
 )
+from matchengine.venue.client.feed_batches import packed_trades
+from matchengine.venue.client.history_pages import futures_of, movements_of, reports_of, trades_of
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
 
 #: The rows of a page, and what is lacking before them.
@@ -65,20 +66,20 @@ def trades(
         raise ValueError(f"after: the sequence {after} cannot be combined with since or until")
     if after:
         return _whole(_trades_of_feed(reader, symbol, after))
-    pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
-    return _whole(_parts(pages, lambda page: column_table(_TRADES, [*page.trades]), f"older trades of {symbol}"))
+    pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS, packed=True)
+    return _whole(_parts(pages, lambda page: column_table(_TRADES, trades_of(page)), f"older trades of {symbol}"))
 
 
 def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection: Unpack[Selection]) -> pa.Table:
     """Return the fills of the reader's account, oldest first, or with ``all_reports`` all of its order reports."""
-    pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
-    return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, [*page.reports]), "older reports"))
+    pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, packed=True, **selection)
+    return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, reports_of(page)), "older reports"))
 
 
 def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
     """Return the latest report of each of the account's open or finished orders; times select by ``entry_time``."""
-    pages = reader.pages(reader.past_orders, limit=MAX_PAGE_ROWS, **selection)
-    return _whole(_parts(pages, lambda page: report_table(page.reports), "older orders"))
+    pages = reader.pages(reader.past_orders, limit=MAX_PAGE_ROWS, packed=True, **selection)
+    return _whole(_parts(pages, lambda page: report_table(reports_of(page)), "older orders"))
 
 
 def movements(
@@ -91,19 +92,21 @@ def movements(
 ) -> pa.Table:
     """Return every balance change of the reader's account, oldest first."""
     pages = reader.pages(
-        reader.past_movements, asset=asset, since=since, until=until, all_accounts=all_accounts, limit=MAX_PAGE_ROWS
+        reader.past_movements,
+        asset=asset,
+        since=since,
+        until=until,
+        all_accounts=all_accounts,
+        limit=MAX_PAGE_ROWS,
+        packed=True,
     )
-    return _whole(_parts(pages, lambda page: column_table(MOVEMENT_COLUMNS, [*page.movements]), "older movements"))
+    return _whole(_parts(pages, lambda page: column_table(MOVEMENT_COLUMNS, movements_of(page)), "older movements"))
 
 
 def futures(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
     """Return the account's orders, fills and events in futures, oldest first, each with the position and the wallet."""
-
-    def table(page: ReportPage) -> pa.Table:
-        return column_table(FUTURES_COLUMNS, [report for report in page.reports if report.HasField("futures")])
-
-    pages = reader.pages(reader.past_reports, limit=MAX_PAGE_ROWS, **selection)
-    return _whole(_parts(pages, table, "older reports"))
+    pages = reader.pages(reader.past_reports, limit=MAX_PAGE_ROWS, packed=True, **selection)
+    return _whole(_parts(pages, lambda page: column_table(FUTURES_COLUMNS, futures_of(page)), "older reports"))
 
 
 def statement(
@@ -155,7 +158,8 @@ def _trades_of_feed(reader: ExchangeReader, symbol: str, after: int) -> Iterator
         while after < now:
             batch = next(batches)
             what = f"trades of {symbol} up to sequence {batch.sequence}"
-            yield trade_table(batch.trades), no_longer_kept(what, batch.complete_since) if batch.gap else None
+            gap = no_longer_kept(what, batch.complete_since) if batch.gap else None
+            yield trade_table(packed_trades(batch)), gap
             # With more, the sequence is the one before; trades of other commands may have the same.
             after = batch.sequence
 

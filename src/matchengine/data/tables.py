@@ -1,4 +1,4 @@
-"""The messages of the exchange as tables.
+"""The records and the messages of the exchange as tables.
 
 Rules of this file.  Prices and quantities are decimals with as many places as the exchange has sent, never floats.  A
 column whose numbers fit no decimal type together has their texts.  A field without a value, such as the price of a
@@ -15,8 +15,18 @@ import pyarrow.compute as pc
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
-from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
-from matchengine.venue.typed_records import ReportRow, TradeRow
+from matchengine.venue.client.columns import (
+    BUSTED,
+    CANDLE_COLUMNS,
+    REPORT_COLUMNS,
+    TRADE_COLUMNS,
+    CellType,
+    Column,
+    Rows,
+)
+from matchengine.venue.decoder.cells import Cells, Texts
+from matchengine.venue.decoder.loops import loops
+from matchengine.venue.decoder.rows import PackedRows
 
 #: Digits of a decimal column.  They are enough for 20 digits before the point, and 18 after it.
 DIGITS: Final = 38
@@ -41,18 +51,38 @@ _ACTIONS: Final = {
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: None, pb.SIDE_BUY: "buy", pb.SIDE_SELL: "sell"}
 
 
-def column_table(columns: Mapping[str, Column], rows: Sequence[Any]) -> pa.Table:
+def column_table(columns: Mapping[str, Column], rows: Rows) -> pa.Table:
     """These columns of the rows."""
-    return pa.table({name: _array(column.kind, column.values(rows)) for name, column in columns.items()})
+    if isinstance(rows, PackedRows):
+        return pa.table({name: _from_cells(column.kind, rows.cells(name)) for name, column in columns.items()})
+    return pa.table({name: _from_values(column.kind, column.values(rows)) for name, column in columns.items()})
 
 
-def _array(kind: CellType, values: list[Any]) -> pa.Array:
+def _from_values(kind: CellType, values: list[Any]) -> pa.Array:
     return decimals(values) if kind is CellType.DECIMAL else pa.array(values, _TYPES[kind])
 
 
-def trade_table(trades: Sequence[pb.Trade | TradeRow]) -> pa.Table:
+def _from_cells(kind: CellType, cells: Cells) -> pa.Array:
+    """An array on the decoder's own buffers, except that flags become bits, and decimal strings numbers."""
+    count = len(cells.present)
+    validity = _bits(cells.present) if 0 in cells.present else None
+    if not isinstance(cells, Texts):
+        data = _bits(cells.data) if kind is CellType.FLAG else pa.py_buffer(cells.data)
+        return pa.Array.from_buffers(_TYPES[kind], count, [validity, data])
+    texts = pa.Array.from_buffers(pa.string(), count, [validity, pa.py_buffer(cells.offsets), pa.py_buffer(cells.data)])
+    if kind is not CellType.DECIMAL:
+        return texts
+    whole_digits, places = loops.extent(cells)
+    return texts.cast(_decimal(whole_digits + places, places))
+
+
+def _bits(flags: bytes) -> pa.Buffer:
+    return pa.Array.from_buffers(pa.uint8(), len(flags), [None, pa.py_buffer(flags)]).cast(pa.bool_()).buffers()[1]
+
+
+def trade_table(trades: Rows) -> pa.Table:
     """One row for each trade of a feed; ``taker`` is the side that came last, and null in an auction."""
-    return with_unknown_busts(column_table(TRADE_COLUMNS, list(trades)))
+    return with_unknown_busts(column_table(TRADE_COLUMNS, trades))
 
 
 def with_unknown_busts(table: pa.Table) -> pa.Table:
@@ -60,17 +90,9 @@ def with_unknown_busts(table: pa.Table) -> pa.Table:
     return table.append_column(BUSTED.name, pa.nulls(table.num_rows, _TYPES[BUSTED.kind]))
 
 
-def report_table(reports: Sequence[ReportRow | pb.Report], first: int = 0) -> pa.Table:
-    """One row for each report, with the codes of FIX in ``exec_type`` and ``ord_status``.
-
-    ``first`` is the sequence of the first report if the reports do not say theirs.
-    """
-    # A field of a message makes a new object each time that it is read.
-    table = column_table(REPORT_COLUMNS, list(reports))
-    if first and table["sequence"].null_count:
-        sequences = pa.array(range(first, first + len(reports)), pa.uint64())
-        table = table.set_column(table.column_names.index("sequence"), "sequence", sequences)
-    return table
+def report_table(reports: Rows) -> pa.Table:
+    """One row for each report, with the codes of FIX in ``exec_type`` and ``ord_status``."""
+    return column_table(REPORT_COLUMNS, reports)
 
 
 def candle_table(candles: Sequence[Candle]) -> pa.Table:

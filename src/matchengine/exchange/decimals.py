@@ -154,6 +154,11 @@ def format_average(instrument: Instrument, amount: int, lots: int) -> str:
     return format_units(units, instrument.price_decimals + 2)
 
 
+def average_places(instrument: Instrument) -> int:
+    """The most decimals that :func:`format_avg_px` adds to those of a price."""
+    return max(_AVERAGE_DECIMALS - instrument.price_decimals, 2)
+
+
 def format_avg_px(instrument: Instrument, notional: int, lots: int) -> str:
     """The average price of an order's fills, with at least the decimals of a price.
 
@@ -164,7 +169,7 @@ def format_avg_px(instrument: Instrument, notional: int, lots: int) -> str:
     units, rest = divmod(notional * instrument.tick_size, lots)
     if not rest:
         return format_units(units, decimals)
-    more = max(_AVERAGE_DECIMALS - decimals, 2)
+    more = average_places(instrument)
     units, rest = divmod(notional * instrument.tick_size * 10**more, lots)
     units += 2 * rest + units % 2 > lots
     while more and not units % 10:

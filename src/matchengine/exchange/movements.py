@@ -6,12 +6,17 @@ a transfer to or from a futures wallet have no offsetting row, because the money
 order's hold is not a movement: it only shifts funds between free and locked.
 """
 
+from struct import Struct
 from typing import Final
 
 import msgspec
 
-from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart
+from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart, pack_amount
 from matchengine.exchange.types import ExecType, MovementKind
+
+#: account, asset, instrument, other account, sequence, index, exchange time, order id, trade id, number,
+#: amount, balance, reserved, kind, 1 if there is another account, length of the source's name, the source's name
+MOVEMENT_ROW: Final = Struct("<IIIIQQqQQQ16s16s16sBBB5x16s")
 
 _BETWEEN_ACCOUNTS: Final = (MovementKind.TRANSFER, MovementKind.FEE, MovementKind.COVER)
 #: The factors that turn a withdrawal report's amount into its row's ``amount`` and ``reserved``.
@@ -48,6 +53,16 @@ class Movement(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     other_account: int | None = None
     source: str = ""
     number: int = 0
+
+    def pack(self) -> bytes:
+        """Return it as a :data:`MOVEMENT_ROW`."""
+        amounts = map(pack_amount, (self.amount, self.free + self.locked, self.reserved))
+        source = self.source.encode()
+        return MOVEMENT_ROW.pack(
+            self.account, self.asset, self.instrument, self.other_account or 0,
+            self.sequence, self.index, self.exchange_time, self.order_id, self.trade_id, self.number,
+            *amounts, self.kind, self.other_account is not None, len(source), source,
+        )  # fmt: skip
 
 
 def movements(report: FullReport) -> list[Movement]:

@@ -147,7 +147,7 @@ async def _landmark_of(reader: ExchangeReader, position: ExportPosition) -> Land
             async for entries in stream:
                 landmark = entries.landmark
                 for reports in accepted_slices(entries):
-                    last_time = reports[-1].exchange_time
+                    last_time = reports.last_time()
     except GapError:
         return Landmark(position.index)  # nothing is left to compare; if more is gone, the drop copy tells
     if last_time != position.time:

@@ -4,37 +4,35 @@ Rules of this file.  The records of a topic and their order depend on the log al
 """
 
 import heapq
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from itertools import chain
-from operator import attrgetter
 from typing import Any, Final
 
 import msgspec
 
 from matchengine.exchange.full_reports import ReportType
-from matchengine.exchange.types import Side
-from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
+from matchengine.exchange.types import ExecType, Side
+from matchengine.export.rows import (
+    EXPORTED_COLUMNS,
+    accepted_slices,
+    futures_slices,
+    movement_slices,
+    stored_name,
+    trade_slices,
+)
 from matchengine.venue.client.columns import CellType, Column
 from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.decoder.reports import ReportRows
+from matchengine.venue.decoder.rows import PackedRows
+from matchengine.venue.decoder.trades import UpdateRows
 
 #: The field that is the key, by the kind of row.
 KEYS: Final = {"executions": "account", "trades": "symbol", "movements": "account", "futures": "account"}
 type _Event = dict[str, Any]
+#: The values of some events, by the name of their field.
+type _Fields = dict[str, list[Any]]
 
 _EXEC_TYPES: Final[dict[str, str]] = {ReportType.TRADE: "fill", ReportType.TRADE_CANCEL: "bust"}
-_EXECUTION: Final = [
-    Column("kind", CellType.WORD, lambda report: _EXEC_TYPES[report.exec_type]),
-    *EXPORTED_COLUMNS["executions"],
-]
-_TRADE: Final = [Column("kind", CellType.WORD, lambda _: "trade"), *EXPORTED_COLUMNS["trades"]]
-#: A bust changes no book, so its record is made of the report to the buyer.
-_FROM_REPORT: Final[dict[str, Any]] = {
-    "kind": lambda _: "bust",
-    "price": attrgetter("last_px"),
-    "quantity": attrgetter("last_qty"),
-    "taker": lambda _: None,
-}
-_BUST: Final = [column._replace(read=_FROM_REPORT.get(column.name, column.read)) for column in _TRADE]
 
 
 class KafkaRecords:
@@ -53,25 +51,47 @@ class KafkaRecords:
     def _by_kind(self) -> Iterator[tuple[str, Iterator[_Event]]]:
         busts: list[_Event] = []
         for reports in accepted_slices(self._entries):
-            self.time = reports[-1].exchange_time
-            fills = [report for report in reports if report.exec_type in _EXEC_TYPES]
-            busted = [report for report in fills if report.exec_type == ReportType.TRADE_CANCEL]
-            busts += self._events(_BUST, [report for report in busted if report.side == Side.BUY])
-            yield "executions", self._events(_EXECUTION, fills)
-            if futures := [report for report in reports if report.futures is not None]:
-                yield "futures", self._events(EXPORTED_COLUMNS["futures"], futures)
-        trades = chain.from_iterable(self._events(_TRADE, rows) for rows in trade_slices(self._entries))
+            self.time = reports.last_time()
+            busts += self._events(_busts(reports))
+            yield "executions", self._events(_executions(reports))
+        for futures in futures_slices(self._entries):
+            yield "futures", self._events(_fields("futures", futures.accepted()))
+        trades = chain.from_iterable(self._events(_trades(rows)) for rows in trade_slices(self._entries))
         yield "trades", iter(heapq.merge(trades, busts, key=lambda event: int(event["log_index"])))
         for movements in movement_slices(self._entries):
-            yield "movements", self._events(EXPORTED_COLUMNS["movements"], movements)
+            yield "movements", self._events(_fields("movements", movements))
 
-    def _events(self, columns: Sequence[Column], rows: Sequence[Any]) -> Iterator[_Event]:
-        names = [*map(stored_name, columns)]
-        for values in zip(*(_cells(column, rows) for column in columns), strict=True):
-            yield dict(zip(names, values, strict=True), generation=self._generation)
+    def _events(self, fields: _Fields) -> Iterator[_Event]:
+        for values in zip(*fields.values(), strict=True):
+            yield dict(zip(fields, values, strict=True), generation=self._generation)
 
 
-def _cells(column: Column, rows: Sequence[Any]) -> list[Any]:
+def _executions(reports: ReportRows) -> _Fields:
+    rows = reports.where(reports.of_type(ExecType.TRADE, ExecType.TRADE_CANCEL))
+    return {"kind": [_EXEC_TYPES[each] for each in rows.values("exec_type")], **_fields("executions", rows)}
+
+
+def _trades(rows: UpdateRows) -> _Fields:
+    return {"kind": ["trade"] * len(rows), **_fields("trades", rows)}
+
+
+def _busts(reports: ReportRows) -> _Fields:
+    """A bust changes no book, so its record is made of the report to the buyer."""
+    rows = reports.where(reports.of_type(ExecType.TRADE_CANCEL) & reports.among("side", [Side.BUY]))
+    own = {"price": rows.values("last_px"), "quantity": rows.values("last_qty"), "taker": [None] * len(rows)}
+    return {"kind": ["bust"] * len(rows), **_fields("trades", rows, own)}
+
+
+def _fields(kind: str, rows: PackedRows, given: _Fields | None = None) -> _Fields:
+    """The columns of a kind of row, of which some may be ``given``."""
+    given = given or {}
+    return {
+        stored_name(column): given[column.name] if column.name in given else _cells(column, rows)
+        for column in EXPORTED_COLUMNS[kind]
+    }
+
+
+def _cells(column: Column, rows: PackedRows) -> list[Any]:
     """Numbers of 64 bits become strings, because many parsers of JSON would round them."""
     values = column.values(rows)
     return [value and str(value) for value in values] if column.kind in (CellType.ID, CellType.TIME) else values

@@ -9,20 +9,28 @@ import time
 from collections import Counter
 from collections.abc import AsyncGenerator, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager
-from operator import attrgetter
 from typing import Any, Final
 
 from psycopg import AsyncConnection, AsyncCursor, sql
 from psycopg.types.json import Jsonb
 
 from matchengine.errors import DataDirError
-from matchengine.exchange.full_reports import ReportType
+from matchengine.exchange.types import ExecType
 from matchengine.export.following import ExportPosition
-from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
+from matchengine.export.rows import (
+    EXPORTED_COLUMNS,
+    accepted_slices,
+    futures_slices,
+    movement_slices,
+    stored_name,
+    trade_slices,
+)
 from matchengine.export.target import NO_ROWS, BreakKind, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
 from matchengine.venue.client.columns import CellType
 from matchengine.venue.client.drop_copy import LogEntries
-from matchengine.venue.client.order_tracker import changes_order
+from matchengine.venue.client.order_tracker import NO_CHANGE
+from matchengine.venue.decoder.reports import ReportRows
+from matchengine.venue.decoder.rows import PackedRows
 
 # ruff: noqa: S608 - statements are made of our own names of tables and columns
 #: Any number that other programs are unlikely to use.
@@ -305,17 +313,18 @@ class PostgresTables(ExportWriter):
         """Returns how many rows each of the tables has got, and the time of the last report or 0."""
         written, last_time, busted = Counter[str](), 0, list[int]()
 
-        async def put(table: str, rows: Sequence[Any]) -> None:
+        async def put(table: str, rows: PackedRows) -> None:
             if rows and table in tables:
                 await self._put(table, rows)
                 written[table] += len(rows)
 
         for accepted in accepted_slices(entries):
-            last_time = accepted[-1].exchange_time
-            busted += [report.trade_id for report in accepted if report.exec_type == ReportType.TRADE_CANCEL]
-            await put("orders", [*{report.order_id: report for report in accepted if changes_order(report)}.values()])
-            await put("executions", [report for report in accepted if report.exec_type == ReportType.TRADE])
-            await put("futures", [report for report in accepted if report.futures is not None])
+            last_time = accepted.last_time()
+            busted += accepted.where(accepted.of_type(ExecType.TRADE_CANCEL)).values("trade_id")
+            await put("orders", _last_of_orders(accepted))
+            await put("executions", accepted.where(accepted.of_type(ExecType.TRADE)))
+        for futures in futures_slices(entries):
+            await put("futures", futures.accepted())
         for trades in trade_slices(entries):
             await put("trades", trades)
         for movements in movement_slices(entries):
@@ -325,18 +334,20 @@ class PostgresTables(ExportWriter):
                 await self._execute(sql.SQL(_MARK_BUSTED).format(sql.Identifier(table)), [busted])
         return written, last_time
 
-    async def _put(self, table: str, rows: Sequence[Any]) -> None:
+    async def _put(self, table: str, rows: PackedRows) -> None:
         if table not in self._tables:
             await self._add_futures_table()
         await (self._merge if table == "orders" or table in self.refills else self._copy)(table, rows)
-        newest = dict(zip(_written(table), *self._cells(table, [max(rows, key=attrgetter("index"))]), strict=True))
+        indexes = rows.values("log_index")
+        newest_row = rows.take([indexes.index(max(indexes))])
+        newest = dict(zip(_written(table), *self._cells(table, newest_row), strict=True))
         self._last_rows[table] = {name: str(newest[name]) for name in _identifying(table)}
 
-    def _cells(self, table: str, rows: Sequence[Any]) -> Iterator[tuple[Any, ...]]:
+    def _cells(self, table: str, rows: PackedRows) -> Iterator[tuple[Any, ...]]:
         values = (column.values(rows) for column in EXPORTED_COLUMNS[table])
         return zip([self.generation] * len(rows), *values, strict=True)
 
-    async def _copy(self, table: str, rows: Sequence[Any], into: str = "") -> None:
+    async def _copy(self, table: str, rows: PackedRows, into: str = "") -> None:
         """Add rows to a table, or to another one with its columns."""
         statement = f"COPY {into or table} ({', '.join(_written(table))}) FROM STDIN"
         async with self._connection.cursor() as cursor, cursor.copy(statement) as copy:
@@ -344,7 +355,7 @@ class PostgresTables(ExportWriter):
                 await copy.write_row(row)
         self.waiting_since_s = time.monotonic()
 
-    async def _merge(self, table: str, rows: Sequence[Any]) -> None:
+    async def _merge(self, table: str, rows: PackedRows) -> None:
         """COPY cannot replace rows, so they pass through a table of the session, which a pooler may have changed."""
         names = ", ".join(_written(table))
         await self._execute(
@@ -357,6 +368,13 @@ class PostgresTables(ExportWriter):
             f"WITH changed AS (DELETE FROM changed_{table} RETURNING *) INSERT INTO {table} ({names}) TABLE changed "
             f"ON CONFLICT ({', '.join(_KEYS[table])}, generation) DO UPDATE SET {changes}"
         )
+
+
+def _last_of_orders(reports: ReportRows) -> ReportRows:
+    """For each order, the last of the reports that tell how it stands."""
+    changes = reports.where(~reports.of_type(*map(ord, NO_CHANGE)))
+    places = {order_id: place for place, order_id in enumerate(changes.values("order_id"))}
+    return changes.take(places.values())
 
 
 def _written(table: str) -> list[str]:

@@ -3,16 +3,11 @@
 Rules of this file.  Rows come in slices of bounded size, because one log entry may have millions.
 """
 
-from collections.abc import Container, Iterator
-from operator import attrgetter
+from collections.abc import Iterator
 from typing import Final
 
-import msgspec
-
-from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import BOOK_UPDATE
-from matchengine.exchange.types import Side, UpdateAction
-from matchengine.v1.journal_pb2 import JournalBatch, Movement
+from matchengine.exchange.types import UpdateAction
+from matchengine.v1.journal_pb2 import JournalBatch
 from matchengine.venue.client.columns import (
     FUTURES_COLUMNS,
     MOVEMENT_COLUMNS,
@@ -21,42 +16,20 @@ from matchengine.venue.client.columns import (
     CellType,
     Column,
 )
-from matchengine.venue.client.drop_copy import LogEntries, translate_part
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.decoder.futures import FuturesRows, futures_in
+from matchengine.venue.decoder.movements import MovementRows
+from matchengine.venue.decoder.reports import ReportRows
+from matchengine.venue.decoder.trades import UpdateRows
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.typed_movements import movements_in, wire_movements
-from matchengine.venue.typed_records import ReportRow, full_row, instrument_in
+from matchengine.venue.typed_movements import symbols_of
 
-#: Packed bytes.  As objects, they take about ten times as much.
+#: Packed bytes.  As the values of an exporter, they take about ten times as much.
 _SLICE_BYTES: Final = 2 * 2**20
-_TRADES: Final = frozenset(map(int, (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN)))
-_CHANGES: Final = {
-    int(action): action.name.lower()
-    for action in (UpdateAction.ADDED, UpdateAction.DELETED, UpdateAction.TRADED, UpdateAction.REDUCED)
-}
-_CROSSED: Final = int(UpdateAction.CROSSED)
-_BOTH_SIDES: Final = Side.BUY + Side.SELL
+_TRADES: Final = (UpdateAction.TRADED, UpdateAction.CROSSED, UpdateAction.UNSEEN)
+_CHANGES: Final = (UpdateAction.ADDED, UpdateAction.DELETED, UpdateAction.TRADED, UpdateAction.REDUCED)
 
-
-class UpdateRow(msgspec.Struct, gc=False):
-    """A book update with decimal strings; ``side`` is that of the order that was in the book."""
-
-    exchange_time: int
-    index: int
-    symbol: str
-    action: int
-    side: int
-    order_id: int
-    price: str
-    quantity: str
-    trade_id: int
-
-    @property
-    def taker_side(self) -> int:
-        """The side of the order that came last; 0 in an auction."""
-        return 0 if self.action == _CROSSED else _BOTH_SIDES - self.side
-
-
-_PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", CellType.ID, attrgetter("index"))}
+_PLACE: Final = {"time": REPORT_COLUMNS["time"], "log_index": Column("log_index", CellType.ID)}
 ALL_REPORT_COLUMNS: Final = {**_PLACE, **REPORT_COLUMNS}
 ALL_MOVEMENT_COLUMNS: Final = {**_PLACE, **MOVEMENT_COLUMNS}
 ALL_FUTURES_COLUMNS: Final = {**_PLACE, **FUTURES_COLUMNS}
@@ -64,7 +37,7 @@ ALL_TRADE_COLUMNS: Final = {**_PLACE, "symbol": REPORT_COLUMNS["symbol"], **TRAD
 ALL_BOOK_COLUMNS: Final = {
     **_PLACE,
     "symbol": REPORT_COLUMNS["symbol"],
-    "action": Column("action", CellType.WORD, lambda update: _CHANGES[update.action]),
+    "action": Column("action", CellType.WORD),
     **{name: REPORT_COLUMNS[name] for name in ("side", "order_id")},
     **{name: TRADE_COLUMNS[name] for name in ("price", "quantity", "trade_id")},
 }
@@ -106,62 +79,53 @@ def stored_name(column: Column) -> str:
     return f"{column.name}_ns" if column.kind is CellType.TIME else column.name
 
 
-def report_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
+def report_slices(entries: LogEntries) -> Iterator[ReportRows]:
     """The reports of all accounts, with rejections."""
-    for batches in _slices(entries, "reports"):
-        yield translate_part(entries, b"".join([batch.reports for batch in batches]))
+    for records in _packed_reports(entries):
+        yield ReportRows(records, entries.instruments, entries.assets)
 
 
-def accepted_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
-    """The reports without rejections, which have no sequence and change nothing."""
+def accepted_slices(entries: LogEntries) -> Iterator[ReportRows]:
+    """The reports without rejections."""
     for reports in report_slices(entries):
-        if accepted := [report for report in reports if report.sequence]:
+        if accepted := reports.accepted():
             yield accepted
 
 
-def movement_slices(entries: LogEntries) -> Iterator[list[Movement]]:
+def movement_slices(entries: LogEntries) -> Iterator[MovementRows]:
     """The changes of all balances."""
-    for batches in _slices(entries, "reports"):
-        if rows := movements_in(b"".join([batch.reports for batch in batches])):
-            yield wire_movements(rows, entries.instruments.get, entries.assets)
+    for records in _packed_reports(entries):
+        if movements := loops.movements(records):
+            yield MovementRows(movements, symbols_of(entries.instruments), entries.assets)
 
 
-def futures_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
-    """The reports about contracts and futures wallets.  No other report is translated."""
-    for batches in _slices(entries, "reports"):
-        reports = loops.unpacked(b"".join([batch.reports for batch in batches]))
-        rows = [
-            full_row(report, instrument_in(report, entries.instruments.get), entries.assets)
-            for report in reports
-            if report.futures is not None
-        ]
-        if rows:
+def futures_slices(entries: LogEntries) -> Iterator[FuturesRows]:
+    """The reports about contracts and futures wallets."""
+    for records in _packed_reports(entries):
+        if rows := futures_in(records, entries.instruments, entries.assets):
             yield rows
 
 
-def trade_slices(entries: LogEntries) -> Iterator[list[UpdateRow]]:
+def trade_slices(entries: LogEntries) -> Iterator[UpdateRows]:
     """The trades of all instruments."""
     return _update_slices(entries, _TRADES)
 
 
-def book_slices(entries: LogEntries) -> Iterator[list[UpdateRow]]:
+def book_slices(entries: LogEntries) -> Iterator[UpdateRows]:
     """Each change of an order in a book."""
     return _update_slices(entries, _CHANGES)
 
 
-def _update_slices(entries: LogEntries, actions: Container[int]) -> Iterator[list[UpdateRow]]:
+def _update_slices(entries: LogEntries, actions: tuple[UpdateAction, ...]) -> Iterator[UpdateRows]:
     for batches in _slices(entries, "updates"):
-        rows = [
-            UpdateRow(
-                batch.exchange_time, batch.index, (instrument := entries.instruments[number]).symbol, action, side,
-                order_id, format_price(instrument, ticks), format_quantity(instrument, lots), trade_id,
-            )
-            for batch in batches
-            for action, side, _, number, order_id, ticks, lots, trade_id in BOOK_UPDATE.iter_unpack(batch.updates)
-            if action in actions
-        ]  # fmt: skip
-        if rows:
+        updates = UpdateRows(batches, entries.instruments)
+        if rows := updates.where(updates.among("action", actions)):
             yield rows
+
+
+def _packed_reports(entries: LogEntries) -> Iterator[bytes]:
+    for batches in _slices(entries, "reports"):
+        yield b"".join([batch.reports for batch in batches])
 
 
 def _slices(entries: LogEntries, part: str) -> Iterator[list[JournalBatch]]:

@@ -16,7 +16,7 @@ from matchengine.bot_testing.embedded.faults.traffic import BotRequest, BotTraff
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.api_errors import TIMEOUT
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.columns import position_side_name
+from matchengine.venue.decoder.words import position_side_name
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id
 
 OPEN_STATUSES: Final = frozenset({ReportStatus.NEW, ReportStatus.PARTIALLY_FILLED})

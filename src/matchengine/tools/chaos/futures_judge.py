@@ -12,7 +12,7 @@ from typing import NamedTuple
 from matchengine.exchange.full_reports import REJECTIONS, ReportType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import WalletResponse
-from matchengine.venue.client.columns import FUTURES_COLUMNS
+from matchengine.venue.decoder.futures import MARGIN_EVENTS
 
 
 class Effect(NamedTuple):
@@ -127,7 +127,7 @@ def misfits_of_wallets(record: Sequence[pb.Report], wallets: Mapping[int, Wallet
             for report in record
             if report.account == account and report.sequence <= wallet.sequence and report.HasField("futures")
         ]
-        money = _total("amount", own) - _total("fee", own)
+        money = sum(map(_wallet_change, own), Decimal())
         if money != Decimal(wallet.wallet):
             yield f"futures: account {account} has a wallet of {wallet.wallet}, and its reports add up to {money}"
         differences = defaultdict[tuple[str, int], Decimal](Decimal)
@@ -141,6 +141,7 @@ def misfits_of_wallets(record: Sequence[pb.Report], wallets: Mapping[int, Wallet
                 yield f"futures: a position of account {account} in {symbol} differs from its fills by {difference}"
 
 
-def _total(column: str, reports: Sequence[pb.Report]) -> Decimal:
-    """The sum of a column of the exports, which promise that a wallet adds up in this way."""
-    return sum((Decimal(value) for value in FUTURES_COLUMNS[column].values(reports) if value), Decimal())
+def _wallet_change(report: pb.Report) -> Decimal:
+    """``amount`` minus ``fee``, as in the exports, which promise that a wallet adds up in this way."""
+    amount = 0 if report.futures.event in MARGIN_EVENTS else report.futures.amount
+    return Decimal(amount or 0) - Decimal(report.fee or 0)

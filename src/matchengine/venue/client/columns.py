@@ -1,12 +1,16 @@
 """Reports, trades, candles, movements and futures as columns, which are the same in frames and on the command line."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.decoder.rows import PackedRows
+from matchengine.venue.decoder.words import word_of
+
+#: Packed records, or objects such as messages.
+type Rows = PackedRows | Sequence[Any]
 
 
 class CellType(Enum):
@@ -27,14 +31,16 @@ class CellType(Enum):
 
 
 class Column(NamedTuple):
-    """A column whose values are the field of its name in each row, or what ``read`` makes of the row."""
+    """The decoder's column of this name.  Of objects, it has the field of its name, or what ``read`` makes of each."""
 
     name: str
     kind: CellType
     read: Callable[[Any], Any] | None = None
 
-    def values(self, rows: Iterable[Any]) -> list[Any]:
+    def values(self, rows: Rows) -> list[Any]:
         """One for each row; None where there is no value, such as the price of a market order."""
+        if isinstance(rows, PackedRows):
+            return rows.values(self.name)
         found = map(self.read or attrgetter(self.name), rows)
         if self.kind in (CellType.ACCOUNT, CellType.COUNT, CellType.FLAG):
             return list(found)
@@ -45,16 +51,10 @@ def _columns(kind: CellType, names: str) -> Iterable[Column]:
     return (Column(name, kind) for name in names.split())
 
 
-def _words_by_number(enum: Any) -> dict[int, str]:
-    prefix = enum.Name(0).rpartition("_")[0] + "_"
-    return {number: word.removeprefix(prefix).lower() if number else "" for word, number in enum.items()}
-
-
 def _words(name: str, enum: Any, field: str = "") -> Column:
-    """The names of an enum of the protocol, such as ``stop_limit``; the number for one that only newer nodes know."""
-    words = _words_by_number(enum)
+    word = word_of(enum)
     read = attrgetter(field or name)
-    return Column(name, CellType.WORD, lambda row: words[number] if (number := read(row)) in words else str(number))
+    return Column(name, CellType.WORD, lambda row: word(read(row)))
 
 
 def _by_name(*columns: Column) -> Mapping[str, Column]:
@@ -131,59 +131,19 @@ STATEMENT_COLUMNS: Final = _by_name(
     # Last, because programs may read the other columns by their positions.
     *_columns(CellType.DECIMAL, "futures_transfers redemptions"),
 )
-
-
-# --- futures -------------------------------------------------------------------------------
-
-#: The amount of these events is margin, which leaves the wallet as it is.
-_MARGIN_EVENTS: Final = (pb.FUTURES_EVENT_MARGIN_MOVED, pb.FUTURES_EVENT_MARGIN_CALL)
-_EVENTS: Final = _words_by_number(pb.FuturesEvent)
-
-
-def _futures_kind(report: Any) -> str:
-    if event := report.futures.event:
-        return _EVENTS.get(event, str(event))
-    return "fill" if report.exec_type == ReportType.TRADE else "order"
-
-
-def _wallet_amount(report: Any) -> str:
-    return "" if report.futures.event in _MARGIN_EVENTS else report.futures.amount
-
-
-def _margin_amount(report: Any) -> str:
-    return report.futures.amount if report.futures.event in _MARGIN_EVENTS else ""
-
-
-def position_side_name(position_side: int) -> str:
-    """``both``, ``long`` or ``short``."""
-    return pb.PositionSide.Name(position_side).removeprefix("POSITION_SIDE_").lower()
-
-
-def _of_futures(kind: CellType, names: str) -> Iterable[Column]:
-    return (Column(name, kind, attrgetter(f"futures.{name}")) for name in names.split())
-
-
-def _in_contract(name: str, kind: CellType, convert: Callable[[Any], Any]) -> Column:
-    """A field of the futures part that means nothing in a report without a symbol, such as a transfer."""
-    return Column(name, kind, lambda report: convert(getattr(report.futures, name)) if report.symbol else None)
-
-
-#: Of the reports that have a futures part.  An account's wallet is the sum of ``amount`` minus the sum of ``fee``.
+#: Of packed reports that have a futures part.  An account's wallet is the sum of ``amount`` minus the sum of ``fee``.
 FUTURES_COLUMNS: Final = _by_name(
     *(REPORT_COLUMNS[name] for name in ("time", "sequence", "account")),
-    Column("kind", CellType.WORD, _futures_kind),
+    Column("kind", CellType.WORD),
     *(REPORT_COLUMNS[name] for name in ("symbol", "order_id", "trade_id", "side", "last_px", "last_qty")),
-    *_of_futures(CellType.TEXT, "asset"),
-    Column("amount", CellType.DECIMAL, _wallet_amount),
-    REPORT_COLUMNS["fee"],
-    Column("margin", CellType.DECIMAL, _margin_amount),
-    *_of_futures(CellType.DECIMAL, "wallet cross_wallet"),
-    *_of_futures(CellType.FLAG, "hedge_mode"),
-    _in_contract("leverage", CellType.COUNT, int),
-    _in_contract("isolated", CellType.FLAG, bool),
-    _in_contract("position_side", CellType.WORD, position_side_name),
-    *_of_futures(CellType.DECIMAL, "position entry_price break_even_price mark_price"),
-    *_of_futures(CellType.DECIMAL, "unrealized_profit realized_profit isolated_wallet"),
-    *_of_futures(CellType.FLAG, "reduce_only close_position by_mark ends_with_position conditional liquidation"),
-    *_of_futures(CellType.ID, "linked_order_id"),
+    Column("asset", CellType.TEXT),
+    *_columns(CellType.DECIMAL, "amount fee margin wallet cross_wallet"),
+    Column("hedge_mode", CellType.FLAG),
+    Column("leverage", CellType.COUNT),
+    Column("isolated", CellType.FLAG),
+    Column("position_side", CellType.WORD),
+    *_columns(CellType.DECIMAL, "position entry_price break_even_price mark_price"),
+    *_columns(CellType.DECIMAL, "unrealized_profit realized_profit isolated_wallet"),
+    *_columns(CellType.FLAG, "reduce_only close_position by_mark ends_with_position conditional liquidation"),
+    Column("linked_order_id", CellType.ID),
 )

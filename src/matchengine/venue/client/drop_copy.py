@@ -25,7 +25,7 @@ from matchengine.venue.client.lag import NO_EVENTS, Lag
 from matchengine.venue.client.landmarks import Landmark, has_batches
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal_compression import expanded
-from matchengine.venue.typed_movements import movements_in, wire_movements
+from matchengine.venue.typed_movements import symbols_of, wire_movements
 from matchengine.venue.typed_records import Assets, NamedAsset, ReportRow, full_rows
 
 logger = logging.getLogger(__name__)
@@ -60,17 +60,12 @@ class LogEntries:
 
     def rows(self) -> list[ReportRow]:
         """The reports of all accounts, in order.  Rejections have the ``sequence`` 0."""
-        return translate_part(self, self.packed)
+        numbers, _ = loops.instruments_in(self.packed)
+        return full_rows(self.packed, filter(None, map(self.instruments.get, numbers)), self.assets)
 
     def movements(self) -> list[Movement]:
         """The changes of all balances, in order."""
-        return wire_movements(movements_in(self.packed), self.instruments.get, self.assets)
-
-
-def translate_part(entries: LogEntries, records: bytes) -> list[ReportRow]:
-    """Some of the packed reports of ``entries``, as rows."""
-    numbers, _ = loops.instruments_in(records)
-    return full_rows(records, filter(None, map(entries.instruments.get, numbers)), entries.assets)
+        return wire_movements(loops.movements(self.packed), symbols_of(self.instruments), self.assets)
 
 
 class _ExpandingStream:

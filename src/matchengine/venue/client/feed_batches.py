@@ -12,9 +12,10 @@ from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Movement
+from matchengine.venue.decoder.trades import TradeRows
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.typed_movements import movements_in, wire_movements
-from matchengine.venue.typed_records import ReportRow, TradeRow, add_reports, full_rows, trade_rows
+from matchengine.venue.typed_movements import symbols_of, wire_movements
+from matchengine.venue.typed_records import Assets, ReportRow, TradeRow, add_reports, full_rows, trade_rows
 
 
 def last_trade_index(response: pb.TradesResponse) -> int:
@@ -51,18 +52,31 @@ class TradeBatch:
         if len(packed) % TRADE.size or (packed and not response.HasField("instrument")):
             raise ValueError(f"packed: {len(packed)} bytes are not the trades of the response's instrument")
         ids = memoryview(packed).cast("Q")[:: TRADE.size // 8]
-        self._first = bisect_right(ids, known)
-        self.count = len(ids) - self._first
+        self.count = len(ids) - bisect_right(ids, known)
         #: The id of the last trade that is known with this batch.
         self.last_id = ids[-1] if self.count else known
+
+    @property
+    def last_time(self) -> int:
+        """The exchange time of the last trade, or 0 without one; it does not translate them."""
+        time: int = TRADE.unpack(self._response.packed[-TRADE.size :])[4] if self.count else 0
+        return time
 
     @cached_property
     def trades(self) -> list[TradeRow]:
         """The trades, the oldest first."""
-        response = self._response
-        if not self.count:
-            return []
-        return trade_rows(response.packed[self._first * TRADE.size :], instrument_of(response.instrument))
+        return [trade for part in _new_trades(self) for trade in trade_rows(*part)]
+
+
+def _new_trades(batch: TradeBatch) -> list[tuple[bytes, Instrument]]:
+    """The batch's records with their instrument, if it has any."""
+    response = batch._response  # noqa: SLF001 - this file's class
+    return [(response.packed[-batch.count * TRADE.size :], instrument_of(response.instrument))] if batch.count else []
+
+
+def packed_trades(batch: TradeBatch) -> TradeRows:
+    """The trades of a batch, for the decoder."""
+    return TradeRows(_new_trades(batch))
 
 
 class ReportBatch:
@@ -101,9 +115,13 @@ class ReportBatch:
     def movements(self) -> list[Movement]:
         """The changes of the account's balances."""
         packed = self._response.packed
-        assets = {each.asset: each for each in packed.assets}
-        instruments = {each.instrument: instrument_of(each) for each in packed.instruments}
-        return wire_movements(movements_in(packed.full), instruments.get, assets)
+        instruments, assets = names_in(packed)
+        return wire_movements(loops.movements(packed.full), symbols_of(instruments), assets)
+
+
+def packed_reports(batch: ReportBatch) -> pb.PackedReports:
+    """The reports of a batch, for the decoder."""
+    return batch._response.packed  # noqa: SLF001 - this file's class
 
 
 class ReportRun:
@@ -155,10 +173,16 @@ class RunBatch(ReportBatch):
 
 def _rows_in(packed: pb.PackedReports) -> list[ReportRow]:
     try:
-        instruments = map(instrument_of, packed.instruments)
-        return full_rows(packed.full, instruments, {each.asset: each for each in packed.assets})
+        instruments, assets = names_in(packed)
+        return full_rows(packed.full, instruments.values(), assets)
     except (ValueError, LookupError) as error:
         raise ValueError(f"packed: the reports do not fit their instruments and assets: {error!r}") from error
+
+
+def names_in(packed: pb.PackedReports) -> tuple[dict[int, Instrument], Assets]:
+    """The instruments and the assets that full reports name, by their numbers."""
+    instruments = {each.instrument: instrument_of(each) for each in packed.instruments}
+    return instruments, {each.asset: each for each in packed.assets}
 
 
 def instrument_of(definition: pb.Instrument) -> Instrument:

@@ -1,5 +1,7 @@
 """Queries of the journal, from the node that keeps most of what they ask for.
 
+Nodes are always asked for packed records, so that the node that matches translates nothing.
+
 Rules of this file.  The first page is empty only if no row exists.  A page lacks rows only if the query has named
 neither a beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError, unless the caller
 has passed ``skip_expired`` and the journal has lost nothing within its retention.
@@ -14,6 +16,7 @@ from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
 from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status
+from matchengine.venue.client.history_pages import unpack_movements, unpack_reports, unpack_trades
 
 MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
@@ -58,33 +61,43 @@ class JournalQueries:
     def __init__(self, reads: ExchangeReads) -> None:
         self._reads = reads
 
-    async def reports(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
+    async def reports(self, account: int, trader: str, *, packed: bool = False, **arguments: Any) -> pb.ReportPage:
         """A page of reports."""
         query = _report_query(account, trader, **arguments)
         what = _describe("executions" if query.executions else "reports", query)
-        page: pb.ReportPage = await self._page("Reports", query, "reports", what, arguments)
+        page: pb.ReportPage = await self._page("Reports", query, what, arguments)
+        if not packed:
+            await unpack_reports(page)
         return page
 
-    async def orders(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
+    async def orders(self, account: int, trader: str, *, packed: bool = False, **arguments: Any) -> pb.ReportPage:
         """A page of the last reports of orders."""
         query = _report_query(account, trader, **arguments)
-        page: pb.ReportPage = await self._page("Orders", query, "reports", _describe("orders", query), arguments)
+        page: pb.ReportPage = await self._page("Orders", query, _describe("orders", query), arguments)
+        if not packed:
+            await unpack_reports(page)
         return page
 
     async def movements(
-        self, account: int, trader: str, asset: str, *, all_accounts: bool, **arguments: Any
+        self, account: int, trader: str, asset: str, *, all_accounts: bool, packed: bool, **arguments: Any
     ) -> pb.MovementPage:
         """A page of movements."""
-        query = pb.MovementQuery(trader=trader, all_accounts=all_accounts, asset=asset, **_range(**arguments))
+        query = pb.MovementQuery(
+            trader=trader, all_accounts=all_accounts, asset=asset, packed=True, **_range(**arguments)
+        )
         query.account = 0 if all_accounts else account
         what = f"movements of {_owner(query)}"
-        page: pb.MovementPage = await self._page("Movements", query, "movements", what, arguments)
+        page: pb.MovementPage = await self._page("Movements", query, what, arguments)
+        if not packed:
+            await unpack_movements(page)
         return page
 
-    async def trades(self, symbol: str, first_trade_id: int, **arguments: Any) -> pb.TradePage:
+    async def trades(self, symbol: str, first_trade_id: int, *, packed: bool, **arguments: Any) -> pb.TradePage:
         """A page of trades."""
-        query = pb.TradeQuery(symbol=symbol, first_trade_id=first_trade_id, **_range(**arguments))
-        page: pb.TradePage = await self._page("Trades", query, "trades", f"trades of {symbol}", arguments)
+        query = pb.TradeQuery(symbol=symbol, first_trade_id=first_trade_id, packed=True, **_range(**arguments))
+        page: pb.TradePage = await self._page("Trades", query, f"trades of {symbol}", arguments)
+        if not packed:
+            await unpack_trades(page)
         return page
 
     async def candles(self, symbol: str, interval: Duration, origin: Time | None, **arguments: Any) -> pb.CandlePage:
@@ -96,15 +109,15 @@ class JournalQueries:
             origin = 0 if interval_ns % _WEEK_NS else _MONDAY_NS
         origin_ns = time_ns("origin", origin) % interval_ns
         query = pb.CandleQuery(symbol=symbol, interval=interval_ns, origin=origin_ns, **_range(**arguments))
-        page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}", arguments)
+        page: pb.CandlePage = await self._page("Candles", query, f"candles of {symbol}", arguments)
         return page
 
     async def statuses(self) -> dict[str, pb.JournalStatus]:
         """The status of each node that answers."""
         return await self._reads.read_each(journal_status, JournalStub)
 
-    async def _page(self, method: str, query: Any, rows: str, what: str, arguments: dict[str, Any]) -> Any:
-        """The next page that has ``rows``, or else the last one."""
+    async def _page(self, method: str, query: Any, what: str, arguments: dict[str, Any]) -> Any:
+        """The next page that has rows, or else the last one."""
         is_first = not isinstance(arguments.get("after"), _Continuation)
         must_be_whole = _names_beginning(query) or (is_first and bool(query.paging.after))
         complete_since, has_loss = 0, False
@@ -117,7 +130,7 @@ class JournalQueries:
             )
             page.complete_since = complete_since = max(complete_since, page.complete_since)
             page.has_loss = has_loss = has_loss or page.has_loss
-            has_rows = getattr(page, rows) or (isinstance(page, pb.ReportPage) and page.packed.full)
+            has_rows = _has_rows(page)
             is_empty = is_first and not (has_rows or page.more)
             may_skip = arguments.get("skip_expired") and not has_loss
             if complete_since and (must_be_whole or is_empty) and not may_skip:
@@ -126,6 +139,18 @@ class JournalQueries:
                 return page
             # A node bounds its work for a page, and may not have come to the first row.
             query.paging.after = page.next
+
+
+def _has_rows(page: pb.ReportPage | pb.MovementPage | pb.TradePage | pb.CandlePage) -> bool:
+    match page:
+        case pb.ReportPage():
+            return bool(page.reports or page.packed.full)
+        case pb.MovementPage():
+            return bool(page.movements or page.packed.records)
+        case pb.TradePage():
+            return bool(page.trades or page.packed)
+        case pb.CandlePage():
+            return bool(page.candles)
 
 
 def _names_beginning(query: Any) -> bool:
@@ -161,6 +186,7 @@ def _report_query(account: int, trader: str, *, cl_ord_id: int | str = 0, **argu
     return pb.ReportQuery(
         account=0 if filters.get("all_accounts") else account,
         trader=trader,
+        packed=True,
         client_id=str(cl_ord_id or ""),
         # In decimal digits, the number of a text would be another text.
         cl_ord_id=cl_ord_id if isinstance(cl_ord_id, int) and FIRST_TEXT <= cl_ord_id < 2**64 else 0,

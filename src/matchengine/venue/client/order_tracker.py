@@ -10,14 +10,14 @@ from matchengine.venue.typed_records import client_id as client_id  # noqa: PLC0
 from matchengine.venue.typed_records import is_open as is_open  # noqa: PLC0414
 
 #: A rejected request, the end of a mass cancellation, a bust and a movement of money change no order.
-_NO_CHANGE: Final = frozenset(
+NO_CHANGE: Final = frozenset(
     {ReportType.CANCEL_REJECTED, ReportType.ALL_CANCELED, ReportType.TRADE_CANCEL, ReportType.MOVEMENT}
 )
 
 
 def changes_order(report: ReportRow) -> bool:
     """Whether a report tells how an order stands."""
-    return report.exec_type not in _NO_CHANGE
+    return report.exec_type not in NO_CHANGE
 
 
 class OrderTracker:
@@ -40,7 +40,7 @@ class OrderTracker:
         """Take the account's next report; returns the one before it, if the order was open."""
         order_id = report.order_id
         before = self.open.get(order_id)
-        if report.exec_type in _NO_CHANGE:
+        if report.exec_type in NO_CHANGE:
             return before
         if before is not None and self._by_client_id.get(name := client_id(before)) == order_id:
             del self._by_client_id[name]
@@ -53,7 +53,7 @@ class OrderTracker:
 
     def order_after(self, report: pb.Report) -> pb.OrderResponse | None:
         """:meth:`update`, and the order as :meth:`matchengine.ExchangeReader.order` would return it then, if any."""
-        if report.exec_type in _NO_CHANGE:
+        if report.exec_type in NO_CHANGE:
             return None
         is_full = bool(report.order_qty)
         if not is_full and (before := self.open.get(report.order_id)) is not None:

@@ -16,7 +16,7 @@ from matchengine.exchange.instruments import Instrument
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.complete_reports import state_of
-from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.feed_batches import names_in
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_records import Assets, ReportRow, full_row, row_of
 
@@ -55,6 +55,4 @@ def _row(record: bytes, names: bytes) -> ReportRow:
 
 @lru_cache(maxsize=16)
 def _parse_names(names: bytes) -> tuple[dict[int, Instrument], Assets]:
-    packed = pb.PackedReports.FromString(names)
-    instruments = {each.instrument: instrument_of(each) for each in packed.instruments}
-    return instruments, {each.asset: each for each in packed.assets}
+    return names_in(pb.PackedReports.FromString(names))

@@ -7,18 +7,21 @@ period is a range of the account's sequence.  It begins after the last movement 
 with the last one before ``until``.
 """
 
+from bisect import bisect_right
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing, suppress
 from datetime import UTC, datetime
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.decimals import format_units
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.journal_pb2 import Movement, MovementPage
+from matchengine.v1.journal_pb2 import MovementPage
+from matchengine.venue.client.columns import MOVEMENT_COLUMNS
+from matchengine.venue.client.history_pages import movements_of
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
 #: ``past_movements`` of the account's reader.
@@ -28,15 +31,15 @@ type _Query = Callable[..., Awaitable[MovementPage]]
 _MAX_AHEAD_NS: Final = 2 * 10**9
 #: By the fields of a line.  A withdrawal that is reserved or voided changes no balance.
 _KINDS: Final = {
-    "deposits": pb.CHANGE_KIND_DEPOSIT,
-    "withdrawals": pb.CHANGE_KIND_WITHDRAWAL_POSTED,
-    "transfers": pb.CHANGE_KIND_TRANSFER,
-    "trades": pb.CHANGE_KIND_TRADE,
-    "fees": pb.CHANGE_KIND_FEE,
-    "busts": pb.CHANGE_KIND_BUST,
-    "covers": pb.CHANGE_KIND_COVER,
-    "futures_transfers": pb.CHANGE_KIND_FUTURES_TRANSFER,
-    "redemptions": pb.CHANGE_KIND_REDEMPTION,
+    "deposits": "deposit",
+    "withdrawals": "withdrawal_posted",
+    "transfers": "transfer",
+    "trades": "trade",
+    "fees": "fee",
+    "busts": "bust",
+    "covers": "cover",
+    "futures_transfers": "futures_transfer",
+    "redemptions": "redemption",
 }
 
 
@@ -69,6 +72,47 @@ class Period(msgspec.Struct, frozen=True):
     now: int
 
 
+class _Movement(NamedTuple):
+    """What a statement needs of a movement, under the names of its columns."""
+
+    sequence: int
+    time: int
+    asset: str
+    kind: str
+    amount: str
+    balance: str
+
+
+class _Movements:
+    """Movements of one account in the order of the journal, as ``columns`` by the fields of a :class:`_Movement`."""
+
+    def __init__(self, columns: dict[str, list[Any]]) -> None:
+        self.columns = columns
+
+    def __len__(self) -> int:
+        return len(self.columns["sequence"])
+
+    def __getitem__(self, place: int) -> _Movement:
+        return _Movement(*(values[place] for values in self.columns.values()))
+
+    def split(self, sequence: int) -> tuple[_Movements, _Movements]:
+        """Those up to a sequence, and those after it."""
+        place = bisect_right(self.columns["sequence"], sequence)
+        earlier = {name: values[:place] for name, values in self.columns.items()}
+        later = {name: values[place:] for name, values in self.columns.items()}
+        return _Movements(earlier), _Movements(later)
+
+    def first_of_assets(self) -> list[_Movement]:
+        """The first movement of each asset, in their order."""
+        places = dict(zip(reversed(self.columns["asset"]), reversed(range(len(self))), strict=True))
+        return [self[place] for place in sorted(places.values())]
+
+    def last_of_assets(self) -> list[_Movement]:
+        """The last movement of each asset."""
+        places = dict(zip(self.columns["asset"], range(len(self)), strict=True))
+        return [self[place] for place in places.values()]
+
+
 async def statement(
     account: int, assets: pb.AssetsResponse, present: pb.BalancesResponse, query: _Query, period: Period, asset: str
 ) -> list[StatementLine]:
@@ -79,8 +123,8 @@ async def statement(
     """
     sums, until = _Sums(), period.until
     start = end = await _last_sequence(query, period.since)
-    async for row in _rows(query, start, MAX_PAGE_ROWS, asset=asset, since=period.since, until=until):
-        sums.add(row)
+    async for rows in _pages(query, start, MAX_PAGE_ROWS, asset=asset, since=period.since, until=until):
+        sums.add(rows)
     if until is not None:
         # All that has happened so far is in a period that has not ended.
         end = max(start, await _last_sequence(query, until), present.sequence if until > period.now else 0)
@@ -89,12 +133,13 @@ async def statement(
     balances, lines = {each.asset: _units(each.free) + _units(each.locked) for each in present.balances}, []
     decimals = {each.symbol: each.decimals for each in assets.assets}
     # The first movement of each asset after the period.
-    later: dict[str, Movement] = {}
+    later: dict[str, _Movement] = {}
     if assets.redeemed:
         # They are not listed, and may be far too many for a query each.  Those that the account has held were moved.
         if until is not None:
-            async for row in _rows(query, end, MAX_PAGE_ROWS, asset=asset, since=until):
-                later.setdefault(row.asset, row)
+            async for rows in _pages(query, end, MAX_PAGE_ROWS, asset=asset, since=until):
+                for row in rows.first_of_assets():
+                    later.setdefault(row.asset, row)
         decimals |= {row.asset: _decimals(row.amount) for row in (*sums.first_rows(), *later.values())}
     for symbol in (each for each in decimals if asset in ("", each)):
         if (opening := sums.opening(symbol)) is None:
@@ -114,19 +159,23 @@ class _Sums:
     """The movements of a period.  They may come in any order, but those with one sequence in that of the journal."""
 
     def __init__(self) -> None:
-        self._first: dict[str, Movement] = {}
-        self._last: dict[str, Movement] = {}
-        self._sums = Counter[tuple[str, int]]()
+        self._first: dict[str, _Movement] = {}
+        self._last: dict[str, _Movement] = {}
+        self._sums = Counter[tuple[str, str]]()
 
-    def add(self, row: Movement) -> None:
-        asset = row.asset
-        if row.sequence < self._first.setdefault(asset, row).sequence:
-            self._first[asset] = row
-        if row.sequence >= self._last.get(asset, row).sequence:
-            self._last[asset] = row
-        self._sums[asset, row.kind] += _units(row.amount)
+    def add(self, rows: _Movements) -> None:
+        for row in rows.first_of_assets():
+            if row.sequence < self._first.setdefault(row.asset, row).sequence:
+                self._first[row.asset] = row
+        for row in rows.last_of_assets():
+            if row.sequence >= self._last.get(row.asset, row).sequence:
+                self._last[row.asset] = row
+        for asset, kind, amount in zip(
+            rows.columns["asset"], rows.columns["kind"], rows.columns["amount"], strict=True
+        ):
+            self._sums[asset, kind] += _units(amount)
 
-    def first_rows(self) -> list[Movement]:
+    def first_rows(self) -> list[_Movement]:
         """The first movement of each asset."""
         return list(self._first.values())
 
@@ -146,23 +195,24 @@ class _Sums:
         return _before(first)
 
 
-async def _add_misdated(query: _Query, sums: _Sums, start: int, end: int, until: int) -> Movement | None:
+async def _add_misdated(query: _Query, sums: _Sums, start: int, end: int, until: int) -> _Movement | None:
     """Add the movements of a range of sequences whose times are not before ``until``; returns the one that follows."""
     # A gap after the period is no reason to refuse it.  If it hides a movement of the period, the sums show that.
     with suppress(GapError):
-        async with aclosing(_rows(query, start, 1, since=until)) as rows:
-            async for row in rows:
-                if row.sequence > end:
-                    return row
-                sums.add(row)
+        async with aclosing(_pages(query, start, 1, since=until)) as pages:
+            async for rows in pages:
+                within, following = rows.split(end)
+                sums.add(within)
+                if following:
+                    return following[0]
     return None
 
 
-async def _require_right_time(query: _Query, row: Movement, sequence_now: int, now: int) -> None:
+async def _require_right_time(query: _Query, row: _Movement, sequence_now: int, now: int) -> None:
     """Raise RefusedError if the first movement after a period has a wrong time: it may belong to the period."""
-    is_in_future = row.sequence <= sequence_now and row.exchange_time > now + _MAX_AHEAD_NS
-    if is_in_future or await _last_sequence(query, row.exchange_time) > row.sequence:
-        time = datetime.fromtimestamp(row.exchange_time // 10**9, UTC)
+    is_in_future = row.sequence <= sequence_now and row.time > now + _MAX_AHEAD_NS
+    if is_in_future or await _last_sequence(query, row.time) > row.sequence:
+        time = datetime.fromtimestamp(row.time // 10**9, UTC)
         raise RefusedError(
             f"statement: the movement of {row.amount} {row.asset} with the sequence {row.sequence} has the time "
             f"{time:%Y-%m-%dT%H:%M:%SZ} from a clock that was ahead, so it is unknown whether it belongs to the "
@@ -173,27 +223,37 @@ async def _require_right_time(query: _Query, row: Movement, sequence_now: int, n
 async def _last_sequence(query: _Query, until: int) -> int:
     """The sequence of the last movement with a time before ``until``; 0 if none is kept."""
     with suppress(GapError):
-        if until > 0 and (rows := (await query(until=until, limit=1, newest=True)).movements):
+        if until > 0 and (rows := _columns_of(await query(until=until, limit=1, newest=True, packed=True))):
             return rows[0].sequence
     return 0
 
 
-async def _first_row(query: _Query, start: int, **terms: object) -> Movement | None:
-    async with aclosing(_rows(query, start, 1, **terms)) as rows:
-        return await anext(rows, None)
+async def _first_row(query: _Query, start: int, **terms: object) -> _Movement | None:
+    async with aclosing(_pages(query, start, 1, **terms)) as pages:
+        rows = await anext(pages, None)
+    return rows[0] if rows else None
 
 
-async def _rows(query: _Query, start: int, limit: int, **terms: object) -> AsyncGenerator[Movement]:
-    """The matching movements after the sequence ``start``.  The first page has ``limit`` rows, and later ones more."""
+async def _pages(query: _Query, start: int, limit: int, **terms: object) -> AsyncGenerator[_Movements]:
+    """The matching movements after the sequence ``start``, if there are any in a page.
+
+    The first page has ``limit`` rows, and later ones more.
+    """
     page = MovementPage(more=True)
     while page.more:
-        page, limit = await query(**terms, limit=limit, after=page.next), min(10 * limit, MAX_PAGE_ROWS)
-        for row in page.movements:
-            if row.sequence > start:
-                yield row
+        page = await query(**terms, limit=limit, after=page.next, packed=True)
+        limit = min(10 * limit, MAX_PAGE_ROWS)
+        _, rows = _columns_of(page).split(start)
+        if rows:
+            yield rows
 
 
-def _before(row: Movement) -> int:
+def _columns_of(page: MovementPage) -> _Movements:
+    rows = movements_of(page)
+    return _Movements({name: MOVEMENT_COLUMNS[name].values(rows) for name in _Movement._fields})
+
+
+def _before(row: _Movement) -> int:
     return _units(row.balance) - _units(row.amount)
 
 

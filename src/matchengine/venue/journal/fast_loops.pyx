@@ -9,6 +9,7 @@ from matchengine.exchange.kernel.codes cimport EXEC_TRADE_CANCEL
 from matchengine.exchange.kernel.records cimport Report
 from matchengine.venue.journal cimport encoding, packing, runs, selection, terms, unpacking
 from matchengine.venue.journal.columns cimport *
+from matchengine.venue.journal.movements cimport movements_in
 
 from matchengine.exchange import full_reports
 from matchengine.venue.journal.records import Encoded, Step
@@ -135,6 +136,10 @@ def last_of_orders(bytes records not None, dict last not None):
 
 def unpacked(bytes records not None):
     return unpacking.full_reports_in(records, full_reports)
+
+
+def movements(bytes records not None, int64_t asset=ANY):
+    return movements_in(records, asset)
 
 
 def completed(bytes records not None, Py_ssize_t start, bytes short not None):

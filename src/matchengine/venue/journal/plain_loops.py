@@ -25,6 +25,7 @@ from matchengine.exchange.full_reports import (
     unpack_full_reports,
 )
 from matchengine.exchange.layout import BOOK_UPDATE, TRADE
+from matchengine.exchange.movements import movements as movements_of
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
     ACCOUNT,
@@ -379,6 +380,12 @@ def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:
 def unpacked(records: bytes) -> list[FullReport]:
     """The full reports in whole records."""
     return list(unpack_full_reports(records))
+
+
+def movements(records: bytes, asset: int = ANY) -> bytes:
+    """The packed movements of full reports, in one asset or in all."""
+    rows = (row for report in unpack_full_reports(records) for row in movements_of(report))
+    return b"".join([row.pack() for row in rows if asset in (ANY, row.asset)])
 
 
 def completed(records: bytes, start: int, short: bytes) -> tuple[bytes, int, int]:

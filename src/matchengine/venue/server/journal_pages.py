@@ -5,11 +5,12 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import groupby
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Concatenate, Final
 
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.layout import TRADE
 from matchengine.exchange.money_codec import MAX_NAME_BYTES
 from matchengine.exchange.types import ExecType
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
@@ -20,12 +21,14 @@ from matchengine.venue.journal import queries, trade_queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
+from matchengine.venue.server.balances import wire_asset
 from matchengine.venue.server.candle_views import wire_candle
+from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, instruments_with
 from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
-from matchengine.venue.typed_movements import wire_movements
+from matchengine.venue.typed_movements import numbers_in, symbols_of, wire_movements
 from matchengine.venue.typed_records import add_reports, add_trades, full_rows, trade_rows
 
 if TYPE_CHECKING:
@@ -33,7 +36,7 @@ if TYPE_CHECKING:
 
     from matchengine.exchange.instruments import Instrument
     from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.v1.exchange_pb2 import Report
+    from matchengine.v1.exchange_pb2 import PackedReports, Report
     from matchengine.venue.exchange_machine import RecordedExchange
 
 type ReportReader = Callable[[JournalView, ReportQuery, Paging, int], Search[Page[bytes]]]
@@ -93,6 +96,11 @@ class JournalPages:
         except InputError as error:
             raise InvalidArgumentError(str(error)) from None
 
+    def pack_reports(self, packed: PackedReports, rows: Sequence[bytes]) -> list[int]:
+        """Put full reports into an empty message, and return the ids of their trades that have been busted."""
+        set_packed(packed, b"".join(rows), self._engine)
+        return [*filter(self._engine.is_busted, queries.trade_ids(rows))]
+
     async def add_reports(self, reports: RepeatedCompositeFieldContainer[Report], rows: Sequence[bytes]) -> None:
         """Add full reports to a message, and mark the fills that have been busted."""
         engine = self._engine
@@ -144,8 +152,7 @@ class JournalPages:
             found.complete_since = 0
         page = pb.ReportPage(index=index, **self._ends(found))
         if request.packed:
-            set_packed(page.packed, b"".join(found.rows), self._engine)
-            page.busted_trade_ids.extend(each for each in queries.trade_ids(found.rows) if self._engine.is_busted(each))
+            page.busted_trade_ids.extend(self.pack_reports(page.packed, found.rows))
         else:
             await self.add_reports(page.reports, found.rows)
         return page
@@ -160,11 +167,20 @@ class JournalPages:
                 raise NotFoundError(f"asset: {request.asset[: MAX_NAME_BYTES + 1]!r} does not exist")
             number = asset.number
         found = await self._search(queries.movements, query, self._paging(request.paging), self._exchange.index, number)
-        assets = {row.asset: engine.assets[row.asset - 1] for row in found.rows}
         page = pb.MovementPage(index=index, **self._ends(found))
-        await self._translate(
-            found.rows, lambda some: page.movements.extend(wire_movements(some, engine.instrument, assets))
-        )
+        records = b"".join(found.rows)
+        asset_numbers, instrument_numbers = numbers_in(records)
+        assets = {number: engine.assets[number - 1] for number in sorted(asset_numbers)}
+        instruments = {each.number: each for each in map(engine.instrument, instrument_numbers) if each}
+        if request.packed:
+            page.packed.records = records
+            page.packed.assets.extend(map(wire_asset, assets.values()))
+            page.packed.symbols.update({number: each.symbol for number, each in instruments.items()})
+        else:
+            symbol = symbols_of(instruments)
+            await self._translate(
+                found.rows, lambda some: page.movements.extend(wire_movements(b"".join(some), symbol, assets))
+            )
         return page
 
     def _query(self, request: pb.ReportQuery | pb.MovementQuery, **filters: Any) -> ReportQuery:
@@ -190,10 +206,16 @@ class JournalPages:
         if request.first_trade_id > last_trade_id:
             found.complete_since = 0
         page = pb.TradePage(index=index, **self._ends(found))
+        if request.packed:
+            for number, records in _by_instrument(found.rows):
+                page.packed.add(records=records, instrument=wire_instrument(self._engine, instruments[number]))
+                trade_ids = memoryview(records).cast("Q")[:: TRADE.size // 8]
+                page.busted_trade_ids.extend(filter(self._engine.is_busted, trade_ids))
+            return page
 
         def add(rows: Sequence[tuple[int, bytes]]) -> None:
-            for number, trades in groupby(rows, lambda row: row[0]):
-                add_trades(page, trade_rows(b"".join([trade for _, trade in trades]), instruments[number]))
+            for number, records in _by_instrument(rows):
+                add_trades(page, trade_rows(records, instruments[number]))
             for trade in page.trades[-len(rows) :]:
                 trade.busted = self._engine.is_busted(trade.trade_id)
 
@@ -259,6 +281,12 @@ def _take_turn[R](search: Iterator[R | None]) -> R | None:
     """The result of a search, or None if it needs another turn."""
     end = time.thread_time() + _TURN_S
     return next(found for found in search if found is not None or time.thread_time() >= end)
+
+
+def _by_instrument(trades: Sequence[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
+    """The number and the packed trades of each instrument."""
+    for number, rows in groupby(trades, itemgetter(0)):
+        yield number, b"".join([trade for _, trade in rows])
 
 
 def _check_times(request: pb.ReportQuery | pb.MovementQuery | pb.TradeQuery | pb.CandleQuery) -> None:
