@@ -1,5 +1,7 @@
 """The books give up the positions, balances and rules of what has ended, and reuse their memory."""
 
+from itertools import product
+
 from exchange_tools import instrument_batch, limits_batch, listed, rules_batch
 from implementations import BUILDS, every_build, needs_kernel, restored
 from money_tools import ACME, BUYER, OTHER, SELLER, USD, Venue, post, reserve, transfer
@@ -48,8 +50,21 @@ def test_the_holders_of_an_asset_are_those_with_free_or_locked_units(build):
     for account in (BUYER, SELLER, OTHER):
         venue.give(account, ACME, 5)
     venue.fund(reserve(BUYER, ACME, 5), transfer(OTHER, SELLER, ACME, 5))
-    holders = venue.engine._books.holders
-    assert (sorted(holders(ACME)), holders(USD), holders(77)) == ([BUYER, SELLER], [], [])
+    holders = venue.engine.holders
+    assert (holders(ACME), holders(USD), holders(77)) == ([BUYER, SELLER], [], [])
+
+
+@every_build
+def test_holders_come_in_pages_in_the_order_of_their_accounts(build):
+    venue = Venue(build)
+    accounts = [2**32 - 1, 70, 3, 2**31, 0, 8, 71]
+    for account in accounts:
+        venue.give(account, ACME, 5)
+    venue.give(9, USD, 5)
+    venue.fund(transfer(8, 3, ACME, 5))
+    for asset, owners in (ACME, {*accounts} - {8}), (0, {*accounts, 9} - {8}):
+        for first, most in product((0, 4, 70, 2**32 - 1), range(1, 9)):
+            assert venue.engine.holders(asset, first, most) == sorted(each for each in owners if each >= first)[:most]
 
 
 @needs_kernel

@@ -20,7 +20,7 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_audit import ImbalanceError, MoneyAudit
 from matchengine.exchange.money_codec import AssetNaming, RedemptionTerms, pack_asset, pack_payout, pack_redemption
 from matchengine.exchange.movements import movements
-from matchengine.exchange.types import ExecType, MovementKind, OrdType, Phase, Reason, Rule
+from matchengine.exchange.types import ExecType, Listing, MovementKind, OrdType, Phase, Reason, Rule
 from tiers import ci
 
 PAYER = 50
@@ -292,7 +292,7 @@ class RedeemingMarket(MoneyMarket):
         if engine.level < levels.REDEMPTIONS or not engine.assets:
             return
         if engine.unfinished_redemptions():
-            yield pack_payout(BASE, self._some(sorted(engine.holders(BASE)) or [0], 2)), time
+            yield pack_payout(BASE, self._some(engine.holders(BASE) or [0], 2)), time
         elif engine.totals()[0] > 8 and self.chance.random() < 0.3:
             price = self.pick((0, 1, 10**9))
             yield pack_redemption(RedemptionTerms(BASE, price, QUOTE, self.pick(self.accounts))), time
@@ -308,3 +308,18 @@ def test_the_kernel_and_the_reference_book_redeem_alike(seeds, monkeypatch):
         for told in compared_histories.compare(seed):
             reasons |= {each.reason for each in unpack_full_reports(told.get("full reports", b""))}
     assert Reason.ASSET_RETIRED in reasons
+
+
+def test_a_market_leaves_the_list_when_its_redemption_has_finished_also_after_a_restart(held):
+    def unredeemed():
+        found = held.engine.unredeemed_instruments()
+        held.restart()
+        assert held.engine.unredeemed_instruments() == found
+        return [each.number for each in found]
+
+    held.execute(instrument_batch(b"PLAIN"))
+    held.execute(instrument_batch(b"PLAIN", reserved=Listing.DELIST))
+    held.request(redemption())
+    assert unredeemed() == [1, 2]
+    finish(held)
+    assert unredeemed() == [2]

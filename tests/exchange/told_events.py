@@ -69,6 +69,8 @@ def _look(engine, event, index):
         orders = engine.open_orders(account)
         told |= {
             f"orders of {account}": (orders, engine.open_orders(account, engine.totals()[1] // 2, 2)),
+            f"markets of {account}": [engine.open_orders(account, 0, 3, each.symbol) for each in engine.instruments],
+            f"fees of {account}": engine.highest_spot_fees(account),
             f"number of orders of {account}": engine.order_count(account),
             f"statuses of {account}": [engine.order_status(order, index) for order in orders],
             f"names of {account}": [engine.order(account, name) for name in (1, *(o.cl_ord_id for o in orders[:3]))],
@@ -77,6 +79,7 @@ def _look(engine, event, index):
         }
     last = engine.totals()[1]
     told["money"] = [engine.all_balances(), *(engine.instrument_assets(each.number) for each in engine.instruments)]
+    told["holders"] = [engine.holders(asset, 2, 3) for asset in range(len(engine.assets) + 1)]
     return told | {"latest orders": [engine.order_by_id(number) for number in range(max(last - 9, 0), last + 2)]}
 
 

@@ -85,7 +85,7 @@ def _is_needless(report: pb.Report, added: Container[int]) -> bool:
 
 def _possibly_recorded(reader: ExchangeReader, symbol: str) -> list[pb.OrderResponse]:
     """The account's limit orders with numbers as ids."""
-    return [each for each in reader.open_orders() if each.symbol == symbol and _may_be_recorded(each)]
+    return [each for each in reader.open_orders(symbol) if _may_be_recorded(each)]
 
 
 def _by_priority(

@@ -42,7 +42,7 @@ class AssetTable:
         self.redemptions = RedemptionTable()
         #: The listed instruments in which an asset is the base or the quote, if there are any.
         self._markets: dict[int, set[int]] = {}
-        #: The delisted instruments in which a listed asset is the base, if there are any.
+        #: The delisted instruments in which a listed asset is the base, if there are any.  0 has those without assets.
         self._past_markets: dict[int, set[int]] = {}
 
     def all(self) -> Sequence[Asset]:
@@ -92,21 +92,24 @@ class AssetTable:
             self._markets.setdefault(asset, set()).add(instrument)
 
     def remove_market(self, instrument: int, named: InstrumentAssets) -> None:
-        """Note that an instrument with these assets is delisted."""
+        """Take an instrument with these assets out of :meth:`markets`."""
         for asset in named.base, named.quote:
             self._markets[asset].remove(instrument)
             if not self._markets[asset]:
                 del self._markets[asset]
-        self.add_past_market(instrument, named)
 
     def past_markets(self, asset: int) -> list[int]:
         """The delisted instruments in which a listed asset is the base, in rising order."""
         return sorted(self._past_markets.get(asset, ()))
 
-    def add_past_market(self, instrument: int, named: InstrumentAssets) -> None:
-        """Note that a delisted instrument has these assets."""
-        if named.base in self._listed:
-            self._past_markets.setdefault(named.base, set()).add(instrument)
+    def all_past_markets(self) -> list[int]:
+        """The delisted instruments that have a listed asset as their base, or no assets; in any order."""
+        return [number for numbers in self._past_markets.values() for number in numbers]
+
+    def add_past_market(self, instrument: int, named: InstrumentAssets | None) -> None:
+        """Note that a delisted instrument has these assets, or none."""
+        if named is None or named.base in self._listed:
+            self._past_markets.setdefault(named.base if named else 0, set()).add(instrument)
 
     def has_retired(self, named: InstrumentAssets | AssetNaming) -> bool:
         """Whether the base or the quote asset is retired."""

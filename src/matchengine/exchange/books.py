@@ -2,11 +2,11 @@
 
 Rules of this file.  Given the same calls, both implementations return the same results, byte for byte.  Results depend
 neither on the hash seed nor on how a batch is divided into steps.  The exceptions are the order of results that come
-"in any order", the boundaries of chunks, the number of steps, and ``bytes_to_copy``.  The engine passes only
-instruments that exist, and numbers that fit their fields.
+"in any order", the boundaries of chunks, the number of steps, ``bytes_to_copy`` and ``unsorted_orders``.  The engine
+passes only instruments that exist, and numbers that fit their fields.
 """
 
-from collections.abc import Generator, Iterator
+from collections.abc import Container, Generator, Iterator
 from typing import TYPE_CHECKING, Final, Protocol
 
 import msgspec
@@ -131,8 +131,8 @@ class OpenOrders(Protocol):
     def order_count(self, account: int) -> int:
         """The number of an account's open orders."""
 
-    def order_ids(self, account: int) -> list[int]:
-        """The ids of an account's open orders, in any order."""
+    def order_page(self, account: int, instrument: int, after: int, most: int) -> list[int]:
+        """The ``most`` lowest ids above ``after`` of an account's open orders in an instrument, or with 0 in all."""
 
     def order(self, order_id: int, time: int) -> OpenOrder | None:
         """An open order, or None."""
@@ -241,8 +241,8 @@ class Books(OpenOrders, Protocol):
     def held_assets(self, account: int) -> list[int]:
         """The assets in which an account has a non-zero balance, free or locked, in any order."""
 
-    def holders(self, asset: int) -> list[int]:
-        """The accounts with a non-zero balance of an asset, free or locked, in any order."""
+    def holders(self, asset: int, first: int, most: int) -> list[int]:
+        """The ``most`` lowest accounts from ``first`` on with a non-zero balance of an asset, or with 0 of any."""
 
     def release_balances(self, asset: int) -> None:
         """Give up the memory for an asset's balances, at most once.  They are all empty, and never change again."""
@@ -357,11 +357,23 @@ class Books(OpenOrders, Protocol):
     def day_statistics(self, instrument: int, time: int) -> DaySummary:
         """The open, high, low and volume of the trading day that contains ``time``."""
 
+    def order_ids(self, account: int) -> list[int]:
+        """The ids of an account's open orders, in any order."""
+
+    def unsorted_orders(self, account: int) -> int:
+        """How many of an account's orders :meth:`order_page` has to sort before it finds a page."""
+
     def account_sequence(self, account: int) -> int:
         """The sequence number of an account's last report, or 0."""
 
     def limit(self, account: int, limit: int) -> int:
         """The value of an account-wide limit, or 0.  ORDERS is counted only while MAX_ORDERS is set."""
+
+    def highest_fees(self, account: int, skipped: Container[int]) -> tuple[int, int]:
+        """The highest maker rate and taker rate that an account pays in the listed instruments; zeros if there is none.
+
+        Without assets and positions, nobody pays a fee.  The ``skipped`` instruments have no assets, and do not count.
+        """
 
     def has_positions(self, instrument: int) -> bool:
         """Whether any account has a position in an instrument."""

@@ -148,10 +148,24 @@ class Calendars:
         self.due = NEVER
         #: The name of the calendar that each instrument follows, by instrument number.
         self._followed: dict[int, str] = {}
+        #: The reverse, for the calendars that have followers.
+        self._followers: dict[str, set[int]] = {}
 
     def instruments(self, name: str) -> list[int]:
         """The numbers of the instruments that follow a calendar, in ascending order."""
-        return sorted(number for number, followed in self._followed.items() if followed == name)
+        return sorted(self._followers.get(name, ()))
+
+    def _attach(self, instrument: int, name: str) -> None:
+        self._followed[instrument] = name
+        self._followers.setdefault(name, set()).add(instrument)
+
+    def _detach(self, instrument: int) -> str:
+        """Returns the name of the calendar that the instrument has followed, or ""."""
+        if name := self._followed.pop(instrument, ""):
+            self._followers[name].remove(instrument)
+            if not self._followers[name]:
+                del self._followers[name]
+        return name
 
     def next_phase(self, instrument: int) -> int:
         """When an instrument's calendar next starts a phase, or 0."""
@@ -258,11 +272,11 @@ class Calendars:
         for number in numbers:
             if (before := self._followed.get(number, "")) == name:
                 continue
+            self._detach(number)
             if not name:
-                del self._followed[number]
                 yield RuleChange(number, Rule.CALENDAR, 0)
                 continue
-            self._followed[number] = name
+            self._attach(number, name)
             yield RuleChange(number, Rule.CALENDAR, 1)
             yield from (RuleChange(number, rule, 0) for rule in _DAILY)
             phase = self.timetables[name].phase
@@ -271,8 +285,8 @@ class Calendars:
 
     def relist(self, instrument: int, successor: int) -> None:
         """Detach a delisted instrument from its calendar, and attach ``successor`` instead, unless that is 0."""
-        if (name := self._followed.pop(instrument, "")) and successor:
-            self._followed[successor] = name
+        if (name := self._detach(instrument)) and successor:
+            self._attach(successor, name)
 
     # --- snapshots -------------------------------------------------------------------------
 
@@ -294,7 +308,7 @@ class Calendars:
             for number in _read_numbers(take, *_NUMBER.unpack(take(_NUMBER.size))):
                 if number in self._followed or not is_listed(number):
                     raise ValueError(f"snapshot: instrument {number} cannot follow the calendar {name!r}")
-                self._followed[number] = name
+                self._attach(number, name)
             self.timetables[name], last = _read_timetable(take)[1], name
         self._note_due()
 

@@ -1,8 +1,8 @@
 """The engine's read-only queries about instruments, orders, accounts and money."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from heapq import nsmallest
 from itertools import repeat
+from operator import attrgetter
 from typing import Final
 
 from matchengine.exchange import layout
@@ -70,6 +70,12 @@ class EngineQueries:
     def listed_instruments(self) -> tuple[Instrument, ...]:
         """The instruments that are not delisted, in the order of their numbers."""
         return self._table.listed()
+
+    def unredeemed_instruments(self) -> list[Instrument]:
+        """The instruments whose base asset has no finished redemption, in the order of their numbers."""
+        instruments = self._table.all()
+        delisted = [instruments[number - 1] for number in self._treasury.assets.all_past_markets()]
+        return sorted([*self._table.listed(), *delisted], key=attrgetter("number"))
 
     def instruments_with_symbol(self, symbol: str) -> list[Instrument]:
         """All instruments that have had this symbol, the oldest first."""
@@ -237,12 +243,27 @@ class EngineQueries:
         """The number of the account's open orders."""
         return self._orders.order_count(account) if 0 <= account < _ACCOUNTS else 0
 
-    def open_orders(self, account: int, after: int = 0, most: int | None = None) -> list[OpenOrder]:
-        """The account's open orders with order ids above ``after``, oldest first, and at most ``most`` of them."""
-        ids = [each for each in self._orders.order_ids(account) if each > after] if 0 <= account < _ACCOUNTS else []
+    def open_orders(self, account: int, after: int = 0, most: int = MAX_INT64, symbol: str = "") -> list[OpenOrder]:
+        """Up to ``most`` of the account's open orders above the id ``after``, oldest first; of one or all symbols."""
+        order_ids = self._order_page(account, after, most, symbol)
+        return [order for each in order_ids if (order := self._orders.order(each, self._time)) is not None]
+
+    def has_few_orders(self, account: int, after: int, most: int, symbol: str) -> bool:
+        """Whether :meth:`open_orders` finds no more than ``most`` orders, and needs at most a millisecond for that."""
+        must_sort_many = self._may_have_orders(account, after) and self._books.unsorted_orders(account) > _PAGE
+        return not must_sort_many and len(self._order_page(account, after, most + 1, symbol)) <= most
+
+    def _order_page(self, account: int, after: int, most: int, symbol: str) -> list[int]:
+        # Only the latest instrument with a symbol can have open orders.
+        instrument = self._table.find(symbol)
+        if (symbol and instrument is None) or not self._may_have_orders(account, after):
+            return []
         # Ids rise, so the lowest one is the oldest order.
-        oldest = sorted(ids) if most is None else nsmallest(most, ids)
-        return [order for each in oldest if (order := self._orders.order(each, self._time)) is not None]
+        return self._orders.order_page(account, instrument.number if instrument else 0, after, most)
+
+    def _may_have_orders(self, account: int, after: int) -> bool:
+        _, last_order_id, _ = self._books.totals()
+        return 0 <= account < _ACCOUNTS and after < last_order_id
 
     def order_status(self, order: OpenOrder, index: int = 0) -> FullReport:
         """A full report with the state of an order that is open now.
@@ -301,6 +322,10 @@ class EngineQueries:
             taker=charged_rate(assets, own.taker_fee if own else None, self.rule(instrument, Rule.TAKER_FEE)),
         )
 
+    def highest_spot_fees(self, account: int) -> FeeRates:
+        """The highest rates that the account pays in any listed instrument that is no contract."""
+        return FeeRates(*self._books.highest_fees(account, self.futures.markets))
+
     # --- queries about money; assets are known by their numbers, and amounts are in their smallest units ---
 
     @property
@@ -341,17 +366,21 @@ class EngineQueries:
         """All non-zero balances, sorted, each as (account, asset, free, locked, reserved for withdrawals)."""
         return sorted(row for row in self._books.all_balances() if any(row[2:]))
 
-    def funding_sources(self) -> dict[str, int]:
-        """The next expected request number of each known funding source."""
-        return dict(self._treasury.funding.next_numbers)
+    def funding_sources(self) -> Mapping[str, int]:
+        """The next expected request number of each known funding source, without a copy."""
+        return self._treasury.funding.next_numbers
 
     def funding_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
         """The outcome that a retry of exactly this request would get, or None if none is remembered."""
         return self._treasury.funding.first_outcome(request)
 
-    def open_withdrawals(self) -> list[FundingRequest]:
-        """The reservations that are neither posted nor voided, the oldest first."""
-        return self._treasury.funding.open_withdrawals()
+    def open_withdrawals(self, source: str = "", most: int | None = None) -> list[FundingRequest]:
+        """Up to ``most`` reservations of one or all sources that are neither posted nor voided, the oldest first."""
+        return self._treasury.funding.open_withdrawals(source, most)
+
+    def withdrawal_count(self, source: str = "") -> int:
+        """The number of open withdrawals of one or all sources."""
+        return self._treasury.funding.withdrawal_count(source)
 
     def reserved(self, account: int, asset: int) -> int:
         """The amount of an asset that the account's open withdrawals have locked."""
@@ -365,9 +394,9 @@ class EngineQueries:
         """All accounts whose money is frozen, in rising order."""
         return sorted(self._treasury.freezes.accounts)
 
-    def holders(self, asset: int) -> list[int]:
-        """The accounts that own any of an asset, in an order that differs between nodes."""
-        return self._books.holders(asset)
+    def holders(self, asset: int, first: int = 0, most: int = MAX_INT64) -> list[int]:
+        """The ``most`` lowest accounts from ``first`` on that own any of an asset, or with 0 of any asset."""
+        return self._books.holders(asset, first, most)
 
     def redemption(self, asset: int) -> Redemption | None:
         """The redemption of an asset, which may be unfinished; None unless the asset is retired."""

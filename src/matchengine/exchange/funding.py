@@ -13,7 +13,8 @@ none if any is out of sequence or has a source that is one too many.
 """
 
 from collections import Counter, OrderedDict, defaultdict
-from collections.abc import Callable, Generator, Iterator, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Sequence
+from itertools import islice
 from struct import Struct
 from typing import Final
 
@@ -23,7 +24,7 @@ from matchengine.exchange.assets import AssetTable
 from matchengine.exchange.bookings import Bookings, movement_report
 from matchengine.exchange.books import Books
 from matchengine.exchange.freezes import Freezes
-from matchengine.exchange.full_reports import MovementPart, unpack_amount
+from matchengine.exchange.full_reports import MovementPart
 from matchengine.exchange.levels import MORE_SOURCES
 from matchengine.exchange.money_codec import (
     ENDINGS,
@@ -124,10 +125,21 @@ class Funding:
         self._remembered: OrderedDict[_Key, bytes] = OrderedDict()
         #: The number of open withdrawals, by asset.
         self._withdrawal_counts = Counter[int]()
+        #: The records of ``_withdrawals`` again, by source and number.
+        self._withdrawals_by_source: dict[str, dict[int, bytes]] = {}
+        #: What they have locked, by account and asset, unless that is 0.
+        self._reserved = Counter[tuple[int, int]]()
 
-    def open_withdrawals(self) -> list[FundingRequest]:
-        """The reservations that are neither posted nor voided, the oldest first."""
-        return list(map(unpack_request, self._withdrawals.values()))
+    def open_withdrawals(self, source: str = "", most: int | None = None) -> list[FundingRequest]:
+        """Up to ``most`` reservations of one or all sources that are neither posted nor voided, the oldest first."""
+        return list(map(unpack_request, islice(self._open_records(source), most)))
+
+    def withdrawal_count(self, source: str) -> int:
+        """The number of open withdrawals of a source, or with "" of all."""
+        return len(self._open_records(source))
+
+    def _open_records(self, source: str) -> Collection[bytes]:
+        return self._withdrawals_by_source.get(source, {}).values() if source else self._withdrawals.values()
 
     def has_withdrawals(self, asset: int) -> bool:
         """Whether any withdrawal of an asset is open."""
@@ -135,8 +147,7 @@ class Funding:
 
     def reserved(self, account: int, asset: int) -> int:
         """The amount of an asset that an account's open withdrawals have locked."""
-        rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
-        return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
+        return self._reserved[account, asset]
 
     def first_outcome(self, request: FundingRequest) -> MoneyOutcome | None:
         """The outcome that a retry of exactly this request would get, or None if none is remembered."""
@@ -257,9 +268,9 @@ class Funding:
 
     def _end(self, ending: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
         source, number = ending.source, ending.number
-        if record := self._withdrawals.pop((source, number), None):
+        if record := self._withdrawals.get((source, number)):
             reserved = unpack_request(record)
-            self._withdrawal_counts[reserved.asset] -= 1
+            self._remove_withdrawal(reserved)
             self._move(replace(reserved, kind=ending.kind), position, bookings)
             return self._remember(ending, _outcome(reserved, Reason.NONE))
         if repeated := self._repeated(ending, Reason.WITHDRAWAL_ENDED):
@@ -268,6 +279,20 @@ class Funding:
         # first.  So if the request that consumed the number is evicted too, it may have been a withdrawal that ended.
         is_forgotten = 0 < number < self.next_numbers.get(source, 1) and (source, number, False) not in self._remembered
         return MoneyOutcome(Reason.DONE_BEFORE if is_forgotten else Reason.UNKNOWN_WITHDRAWAL, number)
+
+    def _add_withdrawal(self, request: FundingRequest, record: bytes) -> None:
+        self._withdrawals[request.source, request.number] = record
+        self._withdrawals_by_source.setdefault(request.source, {})[request.number] = record
+        self._withdrawal_counts[request.asset] += 1
+        self._reserved[request.account, request.asset] += request.amount
+
+    def _remove_withdrawal(self, request: FundingRequest) -> None:
+        del self._withdrawals[request.source, request.number]
+        del self._withdrawals_by_source[request.source][request.number]
+        self._withdrawal_counts[request.asset] -= 1
+        self._reserved[request.account, request.asset] -= request.amount
+        if not self._reserved[request.account, request.asset]:
+            del self._reserved[request.account, request.asset]
 
     def _move(self, request: FundingRequest, position: int, bookings: Bookings) -> None:
         def book(account: int, amount: int, other_account: int = 0) -> None:
@@ -283,8 +308,7 @@ class Funding:
                 book(account, -amount, request.other_account)
                 book(request.other_account, amount, account)
             case MovementKind.WITHDRAWAL_RESERVED:
-                self._withdrawals[request.source, request.number] = request.pack()
-                self._withdrawal_counts[request.asset] += 1
+                self._add_withdrawal(request, request.pack())
                 book(account, -amount)
             case MovementKind.WITHDRAWAL_POSTED:
                 self._assets.totals[request.asset] -= amount
@@ -329,8 +353,7 @@ class Funding:
             place = request.source, request.number
             if request.kind != MovementKind.WITHDRAWAL_RESERVED or not request.amount or place in self._withdrawals:
                 raise ValueError(f"snapshot: {request} appears twice, or is no withdrawal")
-            self._withdrawals[place] = record
-            self._withdrawal_counts[request.asset] += 1
+            self._add_withdrawal(request, record)
         for record in _records(take, REQUEST.size + OUTCOME.size, REMEMBERED_OUTCOMES):
             request, outcome = self._executed(record[: REQUEST.size]), unpack_outcome(record[REQUEST.size :])
             if _key(request) in self._remembered or outcome.number != request.number or outcome.reason not in _REASONS:

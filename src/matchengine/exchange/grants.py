@@ -149,6 +149,10 @@ class Grants:
         """The ranges of all traders that have any, by name."""
         return dict(sorted(self._ranges.items()))
 
+    def of(self, trader: str) -> list[AccountRange]:
+        """The ranges of one trader."""
+        return self._ranges.get(trader, [])
+
     def allow(self, client: str, account: int) -> bool:
         """Whether the client may act for the account."""
         return not client.startswith(TRADER) or self.covers(_trader(client), account, account)

@@ -545,6 +545,7 @@ class MatchingEngine(EngineQueries):
     def _retire(self, number: int, successor: int) -> None:
         if named := self._books.assets(number):
             self._treasury.assets.remove_market(number, named)
+        self._treasury.assets.add_past_market(number, named)
         self._books.set_recent_trades(number, only_median(self._books.recent_trades(number), self.is_busted))
         self._table.delist(number)
         self.calendars.relist(number, successor)

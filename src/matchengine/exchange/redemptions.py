@@ -3,8 +3,7 @@
 One entry for all holders would stall every other market.  So the first entry decides: it retires the asset, halts its
 markets, and moves what the holders are owed from the payer into a pot.  That entry and each later payout then do a
 bounded part of the work: first they cancel orders and delist, then they fold positions into :mod:`.redeemed_profits`,
-and then they pay the accounts that they name.  The books list holders in an order that differs between nodes, which is
-why the leader has to name them.
+and then they pay the accounts that they name.  The leader names them, so that no entry has to search all holders.
 
 Rules of this file.  Only the decision can be refused, and a refusal changes nothing.  From the decision on, only a
 payout changes what an account owns of the asset, so the pot covers all payments.  An account is paid in the entry that
@@ -37,7 +36,7 @@ from matchengine.exchange.decimals import REDEMPTION_DECIMALS
 from matchengine.exchange.freezes import Freezes
 from matchengine.exchange.full_reports import MovementPart
 from matchengine.exchange.funding import Funding
-from matchengine.exchange.layout import KIND_RULES
+from matchengine.exchange.layout import KIND_RULES, MAX_ACCOUNTS
 from matchengine.exchange.money_codec import MoneyOutcome, RedemptionTerms, pack_payout
 from matchengine.exchange.queries import Redemption
 from matchengine.exchange.redeemed_profits import RedeemedProfits
@@ -94,7 +93,7 @@ class Redemptions:
         asset = next(iter(self._unfinished), None)
         if asset is None:
             return iter(())
-        holders = books.holders(asset) if self._have_markets_ended(asset, books) else []
+        holders = books.holders(asset, 0, MAX_ACCOUNTS) if self._have_markets_ended(asset, books) else []
         pages = batched(holders, holders_per_entry, strict=False) if holders else [()]
         return (pack_payout(asset, accounts) for accounts in pages)
 

@@ -57,8 +57,9 @@ def _load_listings(books: Books, reader: ExchangeSnapshotReader, treasury: Treas
             raise ValueError(f"snapshot: instrument {instrument.number} has the symbol of a later one")
         if is_delisted and books.has_orders(instrument.number):
             raise ValueError(f"snapshot: instrument {instrument.number} is delisted and has orders")
+        named = books.assets(instrument.number)
         if is_delisted:
             reader.table.delist(instrument.number)
-        if named := books.assets(instrument.number):
-            add = treasury.assets.add_past_market if is_delisted else treasury.assets.add_market
-            add(instrument.number, named)
+            treasury.assets.add_past_market(instrument.number, named)
+        elif named:
+            treasury.assets.add_market(instrument.number, named)

@@ -38,14 +38,14 @@ class Nodes:
             delisted=terms.get("is_delisted"),
         )
 
-    async def instruments(self, listed_only=False):
+    async def instruments(self, listed_only=False, with_redeemed=False, after=0):
         self.readings += listed_only
         self.full_readings += not listed_only
         await asyncio.sleep(0)
         if self.failure:
             raise self.failure
         found = [each for each in map(self.listing, self.markets) if not (listed_only and each.delisted)]
-        return pb.InstrumentsResponse(instruments=found)
+        return pb.InstrumentsResponse(instruments=found[after:])
 
     async def instrument_status(self, symbol, **_):
         listing = self.listing(symbol)

@@ -89,10 +89,12 @@ class Case:
         pick, some = self.chance.choice, self.chance.choice(self.all_reports)
         account = pick((some.account, some.account, some.account, None, 77))
         by_id = pick(({}, {}, {"order_id": some.order_id}, {"cl_ord_id": some.cl_ord_id if account else 0}))
+        instruments = pick((None, None, [1], [2], [1, 2]))
         return ReportQuery(
             account=account,
             sequence=self.sequence(account),
-            instruments=pick((None, None, [1], [2], [1, 2])),
+            instruments=instruments,
+            is_spot=instruments is not None,
             from_time=self.time(),
             to_time=self.time(),
             first_order_id=pick((0, 0, pick(self.all_reports).order_id)),
@@ -354,6 +356,29 @@ def test_cursors_go_on_from_any_position_and_show_each_gap(seed):
 
 def updates_of(batch):
     return [chunk[at : at + MARK.size] for chunk in batch.updates for at in range(0, len(chunk), MARK.size)]
+
+
+@pytest.mark.parametrize("reader", [queries.orders, queries.reports])
+def test_the_orders_and_fills_in_a_quiet_market_need_only_the_segments_of_that_market(reader, monkeypatch):
+    batches = history(0, odd_share=0)
+    journal = written(SimulatedFileSystem(), batches, sorted({batch.index for batch in batches}))
+    opened = set()
+    blocks = segment.JournalSegment.blocks
+
+    def counted(part, *arguments, **options):
+        opened.add(part)
+        return blocks(part, *arguments, **options)
+
+    monkeypatch.setattr(segment.JournalSegment, "blocks", counted)
+    query = ReportQuery(account=1, instruments=[2], executions=reader is queries.reports)
+    pages = []
+    for is_spot in (False, True):
+        opened.clear()
+        pages.append(search(journal, reader, replace(query, is_spot=is_spot), Paging(newest=True), batches[-1].index))
+        in_market = [any(each.instrument == 2 for each in reports_of(part.batches())) for part in opened]
+        assert all(in_market) == is_spot
+    assert pages[0].rows
+    assert pages[0] == pages[1]
 
 
 def test_a_token_holds_on_a_node_with_other_segments():

@@ -81,7 +81,7 @@ def read_markets(reader: ExchangeReader, began: datetime) -> list[MarketTerms]:
     The fee rates are those of the reader's account.
     """
     account = reader.account_status()
-    listed = {each.symbol: each for each in reader.instruments().instruments if not each.delisted}
+    listed = {each.symbol: each for each in reader.instruments(listed_only=True).instruments}
     markets = []
     for symbol, instrument in listed.items():
         earlier = reader.past_trades(symbol, until=began, newest=True, limit=1).trades

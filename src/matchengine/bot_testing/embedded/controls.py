@@ -176,7 +176,7 @@ class Controls:
     async def _listed(self, name: str) -> str:
         """The symbol of the instrument with this name."""
         instruments = await self._access.instruments()
-        if symbol := _symbol_of(name, [each.symbol for each in instruments if not each.delisted]):
+        if symbol := _symbol_of(name, [each.symbol for each in instruments]):
             return symbol
         raise ValueError(unknown_symbol(str(name), instruments))
 

@@ -218,11 +218,11 @@ class EmbeddedVenue(DeclaredVenue):
         await self._flush_proxy()
 
     def _listed(self) -> list[pb.Instrument]:
-        """All instruments; the same list for as long as nothing but prices has changed."""
+        """The instruments that are not redeemed; the same list for as long as nothing but prices has changed."""
         entries = self._access.other_entries() if is_idle(self.node) else None
         if entries is None or entries != self._listed_entries:
             engine = engine_of(self.node)
-            self._instruments = [wire_instrument(engine, each) for each in engine.instruments]
+            self._instruments = [wire_instrument(engine, each) for each in engine.unredeemed_instruments()]
             self._listed_entries = entries
         return self._instruments
 

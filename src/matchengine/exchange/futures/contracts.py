@@ -200,6 +200,8 @@ class Contract:
         #: By account, the rates that replace those of the terms.  The books keep them, and these are copies.
         self._own_maker_fees: dict[int, int] = {}
         self._own_taker_fees: dict[int, int] = {}
+        #: The highest of those taker rates, or None if it has to be looked up.
+        self._highest_own_taker_fee: int | None = 0
         self.set_terms(terms)
 
     def set_terms(self, terms: ContractTerms) -> None:
@@ -214,6 +216,7 @@ class Contract:
 
     def set_own_rates(self, account: int, maker_fee: int | None, taker_fee: int | None) -> None:
         """Take an account's own fee rates; with None, it pays the rate of the terms."""
+        self._highest_own_taker_fee = None
         for own_fees, rate in (self._own_maker_fees, maker_fee), (self._own_taker_fees, taker_fee):
             if rate is None:
                 own_fees.pop(account, None)
@@ -230,7 +233,9 @@ class Contract:
 
     def highest_own_taker_fee(self) -> int:
         """The highest taker rate that is an account's own, or 0."""
-        return max(self._own_taker_fees.values(), default=0)
+        if self._highest_own_taker_fee is None:
+            self._highest_own_taker_fee = max(self._own_taker_fees.values(), default=0)
+        return self._highest_own_taker_fee
 
     def fault(self) -> Reason:
         """Why the contract cannot be listed, or NONE."""

@@ -175,10 +175,12 @@ class ClearingHouse:
     def order_count(self, account: int) -> int:
         return self._books.order_count(account) + self.state.wallet(account).conditional_count
 
-    def order_ids(self, account: int) -> list[int]:
-        positions = self.state.wallet(account).positions.values()
-        waiting = [order_id for position in positions for order_id in position.conditional_orders]
-        return self._books.order_ids(account) + waiting
+    def order_page(self, account: int, instrument: int, after: int, most: int) -> list[int]:
+        ids = self._books.order_page(account, instrument, after, most)
+        for position in self.state.wallet(account).positions.values():
+            if position.conditional_orders and instrument in (0, position.contract.number):
+                ids += [order_id for order_id in position.conditional_orders if order_id > after]
+        return sorted(ids)[:most]
 
     def order(self, order_id: int, time: int) -> OpenOrder | None:
         waiting = self.state.conditional_orders.get(order_id)

@@ -271,7 +271,10 @@ class Orders:
         del order.position.conditional_orders[order.order_id]
         order.position.conditional_lots[order.command.side] -= order.plain_lots
         self.count_conditional(order.position.wallet)
-        state.markets[order.command.instrument].triggers_of(order).remove(order)
+        market = state.markets[order.command.instrument]
+        if not order.position.conditional_orders:
+            market.conditional_keys.remove(order.position.key)
+        market.triggers_of(order).remove(order)
         state.expiries.discard(order.order_id)
         report = conditional_report(order, exec_type)
         return replace(report, ord_status=status, leaves_qty=0, flags=report.flags & ~WAITS)
@@ -349,7 +352,9 @@ def add_conditional(state: State, order: ConditionalOrder) -> None:
     state.conditional_names[order.command.account, order.command.cl_ord_id] = order
     state.keep_position(order.position).conditional_orders[order.order_id] = order
     order.position.conditional_lots[order.command.side] += order.plain_lots
-    state.markets[order.command.instrument].triggers_of(order).add(order)
+    market = state.markets[order.command.instrument]
+    market.conditional_keys.add(order.position.key)
+    market.triggers_of(order).add(order)
     if expire_time := triggers.attributes_of(order).expire_time:
         state.expiries.set(order.order_id, high=expire_time)
 

@@ -31,6 +31,8 @@ class ContractMarket:
         self.contract = contract
         #: By their keys.
         self.open_positions: dict[int, Position] = {}
+        #: The keys of the positions that have conditional orders.
+        self.conditional_keys: set[int] = set()
         #: The lots of all long positions.
         self.open_interest = 0
         #: The marks at which open positions need another look, by their keys.

@@ -16,6 +16,8 @@ from matchengine.exchange.futures.ladder import Ladder
 from matchengine.exchange.types import WHOLE_RATE, FuturesFlag, Side
 
 DEFAULT_LEVERAGE: Final = 20
+#: See :attr:`Position.key`.
+KEYS_PER_ACCOUNT: Final = 4
 
 BUY: Final = int(Side.BUY)
 SELL: Final = int(Side.SELL)
@@ -215,7 +217,7 @@ class Position:
     @property
     def key(self) -> int:
         """A number that tells it from the other positions in its contract, and sorts them by account."""
-        return self.wallet.account * 4 + self.side
+        return self.wallet.account * KEYS_PER_ACCOUNT + self.side
 
     @property
     def is_isolated(self) -> bool:

@@ -3,8 +3,8 @@
 ``kernel.pyx`` is what Python sees, and ``kernel.pxd`` what other compiled modules see.  The other ``.pxd`` files are
 modules of inline functions, which are compiled into it.  Each imports only those above it in this list:
 
-* data: ``codes``, ``records``, ``pool``, ``ladder``, ``state``
-* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``, ``fee_rates``
+* data: ``codes``, ``records``, ``pool``, ``ladder``, ``numbered``, ``state``
+* lookups: ``names``, ``blake2b``, ``texts``, ``rules``, ``pegs``, ``money``, ``fee_rates``, ``filing``, ``holders``
 * the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
   ``check``, ``acceptance``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``

@@ -2,7 +2,7 @@
 
 from libc.stdint cimport int8_t, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport names, report, reserve
+from matchengine.exchange.kernel cimport filing, names, report, reserve
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Ladder, Level, dequeue, enqueue, next_member
 from matchengine.exchange.kernel.pool cimport free_row, take_blank_row, take_row
@@ -19,7 +19,7 @@ cdef inline Order* open_order(
     cdef Order* order = order_at(state, take_row(&state.pools.orders))
     order.order_id, order.account, order.cl_ord_id = order_id, account, cl_ord_id
     order.instrument, order.side, order.price, order.leaves = instrument, side, price, leaves
-    order.place.level = order.balance = order.terms = order.ending = 0
+    order.place.level = order.balance = order.terms = order.ending = order.filing = 0
     order.kind, order.marks, order.self_trade, order.auction = DISPLAYED, 0, 0, 0
     order.cum, order.notional.value, order.fee_rounding = 0, 0, first_rounding(state)
     names.add_order(state, order)
@@ -57,6 +57,7 @@ cdef inline void close_order(State* state, Order* order) noexcept:
     if order.place.level:
         leave(state, order)
     reserve.release(state, order)
+    filing.remove(state, order)
     if order.terms:
         leg = part(state, order)
         stop_trailing(state, order)

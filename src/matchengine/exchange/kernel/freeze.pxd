@@ -4,13 +4,13 @@
 
 from cpython.mem cimport PyMem_Free
 from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t, uint64_t
-from libc.stdlib cimport qsort
 from libc.string cimport memcpy
 
 from matchengine.exchange.kernel cimport book, names
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport next_member
-from matchengine.exchange.kernel.pool cimport Pool, copy_pool, resized
+from matchengine.exchange.kernel.numbered cimport Numbered, allocate, sort
+from matchengine.exchange.kernel.pool cimport Pool, copy_pool
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.rules cimport statistics_at
 from matchengine.exchange.kernel.state cimport *
@@ -18,15 +18,11 @@ from matchengine.exchange.kernel.state cimport *
 # ``out[0]`` takes records, and ``out[1]`` the terms of orders, which come behind all records of a block.
 ctypedef uint32_t (*Writer)(const State* state, uint32_t slot, Output* out) noexcept
 
-cdef struct Numbered:
-    uint64_t number
-    uint32_t slot
-
 
 cdef inline int copy_state(State* copy, const State* state) except -1:
     """Copy what snapshots have into memory that is all zeros."""
     cdef size_t number
-    for number in range(pool_count()):
+    for number in range(frozen_pool_count()):
         copy_pool(pool_at(copy, number), pool_at(state, number))
     point_to_rules(copy)
     copy.level, copy.last_turn, copy.endings, copy.timers = state.level, state.last_turn, state.endings, state.timers
@@ -149,7 +145,7 @@ cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) n
 cdef inline int64_t sort_balances(State* copy) except -1:
     """Link all balances by account and asset; returns the first."""
     cdef uint32_t count = copy.pools.balances.count, slot = 0
-    cdef Numbered* numbered = <Numbered*> resized(NULL, (count + 1) * sizeof(Numbered))
+    cdef Numbered* numbered = allocate(count)
     cdef const Balance* balance
     for slot in range(count):
         balance = balance_at(copy, slot + 1)
@@ -249,7 +245,7 @@ cdef inline uint32_t _next_entry(const State* state, uint32_t slot) noexcept:
 cdef inline int64_t sort_by_id(State* copy) except -1:
     """Link all orders by their ids through ``newer``; returns the first.  Other threads run meanwhile."""
     cdef size_t count = 0
-    cdef Numbered* numbered = <Numbered*> resized(NULL, (copy.pools.orders.count + 1) * sizeof(Numbered))
+    cdef Numbered* numbered = allocate(copy.pools.orders.count)
     cdef uint32_t account, slot
     for account in range(1, copy.pools.accounts.used):
         slot = account_at(copy, account).newest_order
@@ -263,8 +259,8 @@ cdef inline int64_t sort_by_id(State* copy) except -1:
 cdef inline uint32_t _link_sorted(Numbered* numbered, size_t count, const Pool* pool, char* link) noexcept:
     """Link rows by their numbers, which are freed; returns the first.  ``link`` is the field for that in row 0."""
     cdef uint32_t slot = 0
+    sort(numbered, count)
     with nogil:
-        qsort(numbered, count, sizeof(Numbered), _by_number)
         while count:
             count -= 1
             (<uint32_t*> (link + <size_t> numbered[count].slot * pool.width))[0] = slot
@@ -283,7 +279,3 @@ cdef inline uint32_t recorded(const State* state, uint32_t slot, Output* out) no
     if order.description.parts & HAS_ATTRIBUTES:
         (<Attributes*> extend(out, sizeof(Attributes)))[0] = terms_of(state, order).sent
     return order.newer
-
-
-cdef inline int _by_number(const void* one, const void* other) noexcept nogil:
-    return 1 if (<const Numbered*> one).number > (<const Numbered*> other).number else -1

@@ -6,7 +6,7 @@
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
-from matchengine.exchange.kernel cimport names, reserve, views
+from matchengine.exchange.kernel cimport filing, holders, names, reserve
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Ladder, Level, Place, find_level, level_at
 from matchengine.exchange.kernel.pool cimport Index, Pool, row_at
@@ -30,6 +30,7 @@ cdef inline int check_all(State* state) except -1:
     _check_listed(state)
     _check_positions(state)
     _check_balances(state)
+    _check_filings(state)
     for number in range(1, state.pools.accounts.used):
         open_orders += _check_account(state, number, holds)
     for number in range(state.pools.balances.used):
@@ -137,11 +138,29 @@ cdef inline int _check_balances(const State* state) except -1:
             slot, in_assets = balance_at(state, slot).older_in_asset, in_assets + 1
     number = state.first_released
     while number:
-        _expect("released asset", number, "holders", views.holders(state, number), [])
+        _expect("released asset", number, "holders", holders.page(state, number, 0, 1), [])
         number = asset_at(state, number).next_released
     for found in (in_accounts, in_assets, state.pools.balances.used - 1):
         _expect("pool", "balances", "count", state.pools.balances.count, found)
     return 0
+
+
+cdef inline int _check_filings(const State* state) except -1:
+    cdef uint32_t number, slot, unfiled, filed = 0
+    cdef const Order* order
+    for number in range(1, state.pools.accounts.used):
+        slot = account_at(state, number).newest_order
+        unfiled = 0
+        while slot:
+            order = order_at(state, slot)
+            if order.filing:
+                _expect("order", order.order_id, "filed id", filing_at(state, order.filing).order_id, order.order_id)
+                filed += 1
+            else:
+                unfiled += 1
+            slot = order.older
+        _expect("account", account_at(state, number).number, "unfiled", filing.unfiled_count(state, number), unfiled)
+    return _expect("pool", "filings", "count", state.pools.filings.rows.count, filing.FILINGS_PER_ORDER * filed)
 
 
 cdef inline int _expect(str kind, name, str field, value, expected) except -1:

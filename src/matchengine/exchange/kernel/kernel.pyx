@@ -6,8 +6,8 @@ from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport (
-    admin, blocks, book, check, chunks, clone, commands, freeze, invariants, load, names, recent_trades, rules, texts,
-    views,
+    admin, blocks, book, check, chunks, clone, commands, filing, freeze, holders, invariants, load, names,
+    recent_trades, rules, texts, views,
 )
 from matchengine.exchange.kernel.blocks cimport COUNTED, PLAIN, SIZED, Framing, counted, packed_count
 from matchengine.exchange.kernel.codes cimport *
@@ -265,8 +265,8 @@ cdef class Kernel:
     def held_assets(self, uint32_t account):
         return views.held_assets(&self.state, account)
 
-    def holders(self, uint32_t asset):
-        return views.holders(&self.state, asset)
+    def holders(self, uint32_t asset, uint32_t first, size_t most):
+        return holders.page(&self.state, asset, first, most)
 
     def release_balances(self, uint32_t asset):
         names.release_asset(&self.state, asset)
@@ -329,7 +329,7 @@ cdef class Kernel:
         return twin
 
     def bytes_to_copy(self):
-        return sum([pool_bytes(pool_at(&self.state, number)) for number in range(pool_count())])
+        return sum([pool_bytes(pool_at(&self.state, number)) for number in range(frozen_pool_count())])
 
     def load_accounts(self, reader):
         cdef State* state = &self.state
@@ -486,6 +486,12 @@ cdef class Kernel:
     def order_ids(self, uint32_t account):
         return views.order_ids(&self.state, account)
 
+    def order_page(self, uint32_t account, uint32_t instrument, uint64_t after, size_t most):
+        return filing.page(&self.state, names.find_account(&self.state, account), instrument, after, most)
+
+    def unsorted_orders(self, uint32_t account):
+        return filing.unfiled_count(&self.state, names.find_account(&self.state, account))
+
     def order(self, uint64_t order_id, int64_t time):
         fields = views.open_order(&self.state, order_id, time)
         return fields and queries.OpenOrder(*fields)
@@ -502,6 +508,9 @@ cdef class Kernel:
 
     def limit(self, uint32_t account, int limit):
         return names.limit_value(account_at(&self.state, names.find_account(&self.state, account)), limit)
+
+    def highest_fees(self, uint32_t account, skipped):
+        return views.highest_fees(&self.state, account, skipped)
 
     def has_positions(self, uint32_t instrument):
         return names.instrument(&self.state, instrument).newest_position != 0

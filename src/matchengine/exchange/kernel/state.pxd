@@ -50,6 +50,8 @@ cdef struct Order:
     Description description
     # The millionths of a unit by which its fees so far were rounded up, which count towards its next fee; or PER_LOT.
     int32_t fee_rounding
+    # Its filing for its instrument, or 0 if no query has filed it.
+    uint32_t filing
     int64_t entry_time, update_time
     Notional notional
 
@@ -74,6 +76,12 @@ cdef struct Entry:
     Place place
     uint32_t subject
 
+# A member of a queue of its account's orders; see filing.pxd.  ``next`` is the order's other filing, or 0.
+cdef struct Filing:
+    Place place
+    uint32_t next
+    uint64_t order_id
+
 # The hidden orders of one side with the same peg and offset, by their own limits.  Groups are sorted by those two.
 cdef struct Group:
     uint32_t next
@@ -97,6 +105,8 @@ cdef struct Account:
     int64_t is_blocked, group, max_orders, max_rate
     # The second of the exchange's time in which ``rate`` orders and changes have come.
     int64_t second, rate
+    # The queues of its filed orders, by instrument.
+    Ladder filings
 
 cdef struct Position:
     uint32_t account, instrument
@@ -207,6 +217,10 @@ cdef struct Change:
     uint32_t instrument
     uint64_t value
 
+cdef struct Filings:
+    Ladders ladders
+    Pool rows
+
 # Functions that treat all pools alike take this for an array.
 cdef struct Pools:
     Ladders ladders
@@ -214,6 +228,8 @@ cdef struct Pools:
     Pool instruments, rules, tick_tables, trades
     # Of the batch under way: the phases that have begun, and the sequences of instruments before their first reports.
     Pool phases, sequences
+    # These come last, because a snapshot leaves them out.
+    Filings filings
 
 # The prices from which hidden orders get theirs.
 cdef struct PegReferences:
@@ -430,6 +446,10 @@ cdef inline Entry* entry_at(const State* state, uint32_t slot) noexcept:
     return <Entry*> state.pools.entries.rows + slot
 
 
+cdef inline Filing* filing_at(const State* state, uint32_t slot) noexcept:
+    return <Filing*> state.pools.filings.rows.rows + slot
+
+
 cdef inline Group* group_at(const State* state, uint32_t slot) noexcept:
     return <Group*> state.pools.groups.rows + slot
 
@@ -491,6 +511,11 @@ cdef inline size_t pool_count() noexcept:
     return sizeof(Pools) // sizeof(Pool)
 
 
+cdef inline size_t frozen_pool_count() noexcept:
+    """How many of the first pools a snapshot copies."""
+    return (sizeof(Pools) - sizeof(Filings)) // sizeof(Pool)
+
+
 cdef inline uint32_t rows_per_unit(const State* state, const Pool* pool) noexcept:
     """The most rows that a unit of work takes from a pool.  The widest rows come one at a time."""
     if pool == &state.pools.instruments or pool == &state.pools.rules or pool == &state.pools.tick_tables:
@@ -531,6 +556,9 @@ cdef inline int open_state(State* state, uint64_t seed) except -1:
     open_pool(&pools.trades, sizeof(RecentTrade))
     open_pool(&pools.phases, sizeof(Change))
     open_pool(&pools.sequences, sizeof(Change))
+    open_pool(&pools.filings.ladders.levels, sizeof(Level))
+    open_pool(&pools.filings.ladders.forks, sizeof(Fork))
+    open_pool(&pools.filings.rows, sizeof(Filing))
     cdef size_t at
     for at in range(pool_count()):
         pool_at(state, at).needs_room = &state.needs_room

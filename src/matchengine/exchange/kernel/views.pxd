@@ -1,9 +1,9 @@
 # Answers queries with Python's values.  A tuple has the fields of a class in matchengine.exchange.queries.
 
 from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
-from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport auction_price, book, load, names, pegs, report, triggers
+from matchengine.exchange.kernel cimport auction_price, book, fee_rates, holders, load, names, pegs, report, triggers
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Ladder, Level, find_level, level_at, next_member
 from matchengine.exchange.kernel.records cimport *
@@ -150,22 +150,34 @@ cdef inline list held_assets(const State* state, uint32_t account):
     found = []
     while slot:
         balance = balance_at(state, slot)
-        if balance.free != 0 or balance.locked != 0:
+        if holders.is_held(balance):
             found.append(balance.asset)
         slot = balance.older
     return found
 
 
-cdef inline list holders(const State* state, uint32_t asset):
-    cdef uint32_t slot = asset_at(state, asset).newest_balance if asset < state.pools.assets.used else 0
-    cdef const Balance* balance
-    found = []
-    while slot:
-        balance = balance_at(state, slot)
-        if balance.free != 0 or balance.locked != 0:
-            found.append(account_at(state, balance.account).number)
-        slot = balance.older_in_asset
-    return found
+cdef inline tuple highest_fees(const State* state, uint32_t account, skipped):
+    cdef uint32_t slot = names.find_account(state, account)
+    cdef uint32_t number = state.oldest_instrument
+    cdef const Instrument* instrument
+    cdef int64_t maker = INT64_MIN, taker = INT64_MIN
+    while number:
+        instrument = instrument_at(state, number)
+        # Only an instrument without assets can be skipped, which spares most of them a call of Python.
+        if instrument.assets.base or number not in skipped:
+            maker = max(maker, _rate_in_force(state, instrument, slot, MAKER_FEE))
+            taker = max(taker, _rate_in_force(state, instrument, slot, TAKER_FEE))
+        number = instrument.newer
+    if maker == INT64_MIN:
+        return 0, 0
+    return maker, taker
+
+
+cdef inline int64_t _rate_in_force(
+    const State* state, const Instrument* instrument, uint32_t account, int fee
+) noexcept:
+    cdef bint has_fees = instrument.assets.base or instrument.rules[POSITIONS]
+    return fee_rates.charged(state, instrument, account, fee) if has_fees else 0
 
 
 cdef inline list position_instruments(const State* state, uint32_t account):

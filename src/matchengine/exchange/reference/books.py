@@ -5,13 +5,14 @@ This module maps that contract onto the reference book's state and stages.
 """
 
 from collections import Counter, deque
-from collections.abc import Generator, Iterator
+from collections.abc import Container, Generator, Iterator
 from itertools import chain, islice
 from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.books import BatchOutcome, Clearance
 from matchengine.exchange.codec import REPORT_BYTES, unpack_reports
+from matchengine.exchange.fee_rates import charged_rate
 from matchengine.exchange.grants import AccountRange, is_within
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.positions import unbooked
@@ -39,7 +40,7 @@ from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.stops import keep_reached_stops
 from matchengine.exchange.reference.triggers import reached_stop
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
-from matchengine.exchange.types import Reason, Rule, UpdateAction
+from matchengine.exchange.types import Phase, Reason, Rule, UpdateAction
 
 #: Converts the work budget of ``step`` into yields: the kernel executes about this many commands or fills in the time
 #: that the reference book takes between two yields.
@@ -213,8 +214,8 @@ class ReferenceBooks:
     def held_assets(self, account: int) -> list[int]:
         return self.state.funds.held_assets(account)
 
-    def holders(self, asset: int) -> list[int]:
-        return self.state.funds.holders(asset)
+    def holders(self, asset: int, first: int, most: int) -> list[int]:
+        return sorted(account for account in self.state.funds.holders(asset) if account >= first)[:most]
 
     def release_balances(self, asset: int) -> None:
         for holdings in self.state.funds.balances.values():
@@ -365,6 +366,13 @@ class ReferenceBooks:
     def order_ids(self, account: int) -> list[int]:
         return [order.order_id for order in self.state.orders_of(account)]
 
+    def order_page(self, account: int, instrument: int, after: int, most: int) -> list[int]:
+        orders = (order for order in self.state.orders_of(account) if instrument in (0, order.instrument))
+        return sorted(order.order_id for order in orders if order.order_id > after)[:most]
+
+    def unsorted_orders(self, account: int) -> int:
+        return self.order_count(account)
+
     def order(self, order_id: int, time: int) -> OpenOrder | None:
         order = self.state.orders.get(order_id)
         return self.state.describe(order, time) if order else None
@@ -380,6 +388,18 @@ class ReferenceBooks:
 
     def limit(self, account: int, limit: int) -> int:
         return self.state.limit(account, limit)
+
+    def highest_fees(self, account: int, skipped: Container[int]) -> tuple[int, int]:
+        listed = (book for book in self.state.books.values() if book.rules[Rule.PHASE] != Phase.DELISTED)
+        rates = [self._rates_in_force(account, book) for book in listed if book.instrument not in skipped]
+        return max((maker for maker, _ in rates), default=0), max((taker for _, taker in rates), default=0)
+
+    def _rates_in_force(self, account: int, book: OrderBook) -> tuple[int, int]:
+        if not (book.assets or book.rules[Rule.POSITIONS]):
+            return 0, 0
+        own = self.state.accounts.position(account, book.instrument)
+        maker = charged_rate(book.assets, own.maker_fee, book.rules[Rule.MAKER_FEE])
+        return maker, charged_rate(book.assets, own.taker_fee, book.rules[Rule.TAKER_FEE])
 
     def has_positions(self, instrument: int) -> bool:
         return any(number == instrument for _, number in reversed(self.state.accounts.positions))

@@ -56,7 +56,9 @@ class Funds:
         return [asset for asset, holding in self.balances.get(account, {}).items() if holding.free or holding.locked]
 
     def holders(self, asset: int) -> list[int]:
-        """The accounts with a nonzero balance in an asset."""
+        """The accounts with a nonzero balance in an asset, or with 0 in any."""
+        if not asset:
+            return [account for account in self.balances if self.held_assets(account)]
         held = ((account, holdings.get(asset)) for account, holdings in self.balances.items())
         return [account for account, holding in held if holding and (holding.free or holding.locked)]
 

@@ -165,9 +165,9 @@ class Queries:
 
     async def _orders(self, request: Message) -> list[OutgoingMessage]:
         found: list[pb.OrderResponse] = []
-        async with aclosing(self._reader.order_pages()) as pages:
+        async with aclosing(self._reader.order_pages(symbol=request.get(Tag.Symbol))) as pages:
             async for page in pages:
-                found += (order for order in page.orders if _is_meant(request, order) and not is_in_contract(order))
+                found += (order for order in page.orders if _has_side(request, order) and not is_in_contract(order))
                 if len(found) > _MAX_ANSWERS:
                     text = f"more than {_MAX_ANSWERS} orders are open; name a Symbol(55) and a Side(54)"
                     return _refusal(request, text)
@@ -241,9 +241,9 @@ def _definition(instrument: pb.Instrument) -> Body:
     return [(55, instrument.symbol), *currency, (58, sizes), (561, instrument.lot_size)]
 
 
-def _is_meant(request: Message, order: pb.OrderResponse) -> bool:
-    """Whether an order has the instrument and the side that a request names, as far as it does."""
-    return request.get(Tag.Symbol) in ("", order.symbol) and SIDES.get(request.get(Tag.Side), order.side) == order.side
+def _has_side(request: Message, order: pb.OrderResponse) -> bool:
+    """Whether an order has the side that a request names, if it names one."""
+    return SIDES.get(request.get(Tag.Side), order.side) == order.side
 
 
 def _average_price(notional: str, quantity: str) -> str:

@@ -224,8 +224,8 @@ class ClusterAccess:
         status, depth, users = await asyncio.gather(self.status(symbol), reader.depth(symbol), _users(reader))
         rules = OrderRules(status)
         orders = []
-        for found in await asyncio.gather(*(reader.for_account(user).open_orders() for user in users)):
-            orders += [_user_order(rules, each) for each in found if each.symbol == symbol]
+        for found in await asyncio.gather(*(reader.for_account(user).open_orders(symbol) for user in users)):
+            orders += [_user_order(rules, each) for each in found]
         bids = [(level.price_ticks, level.quantity_lots) for level in depth.bids]
         asks = [(level.price_ticks, level.quantity_lots) for level in depth.asks]
         return MarketView(status, rules, rules.ticks(status.last_price), bids, asks, orders, await self.risks(status))

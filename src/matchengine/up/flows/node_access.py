@@ -198,9 +198,9 @@ class NodeAccess:
     # --- for the controls ------------------------------------------------------------------
 
     async def instruments(self) -> list[pb.Instrument]:
-        """All instruments, including delisted ones."""
+        """The listed instruments."""
         await self._readable()
-        return [wire_instrument(self._engine, each) for each in self._engine.instruments]
+        return [wire_instrument(self._engine, each) for each in self._engine.listed_instruments()]
 
     async def open_order(self, order_id: int) -> pb.OrderResponse | None:
         """The open order with the exchange's id."""
@@ -317,8 +317,7 @@ class NodeAccess:
         status = self._status(symbol)
         number = status.instrument.instrument
         bids, asks = ([level[:2] for level in side] for side in engine.depth(number, MAX_LEVELS))
-        open_orders = (order for user in self._users() for order in engine.open_orders(user))
-        orders = [_user_order(order) for order in open_orders if order.instrument == number]
+        orders = [_user_order(order) for user in self._users() for order in engine.open_orders(user, symbol=symbol)]
         rules = OrderRules(status)
         return MarketView(status, rules, engine.last_price(number), bids, asks, orders, self._risks(number, rules))
 

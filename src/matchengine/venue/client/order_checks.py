@@ -66,8 +66,8 @@ async def exceeded_limit(reader: ExchangeReader, command: pb.Command) -> str:
     wanted, order = command.conditions, command.new_order
     if not (wanted.max_orders or wanted.max_stop_orders or wanted.max_oco_pairs):
         return ""
-    pages = reader.order_pages(packed=True)
-    present = [row async for page in pages for row in open_rows(page) if row.symbol == order.symbol]
+    pages = reader.order_pages(packed=True, symbol=order.symbol)
+    present = [row async for page in pages for row in open_rows(page)]
     added = 2 if wanted.max_oco_pairs else 1
     if 0 < wanted.max_orders < len(present) + added:
         return "MAX_ORDERS_REACHED"

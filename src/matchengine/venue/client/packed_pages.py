@@ -38,6 +38,20 @@ def open_rows(page: pb.OpenOrdersResponse) -> list[ReportRow]:
     return sorted([*map(state_of, page.orders), *_rows(page.packed)], key=attrgetter("order_id"))
 
 
+def orders_in(page: pb.OpenOrdersResponse, symbol: str) -> pb.OpenOrdersResponse:
+    """The part of a page of open orders that is in one instrument.  The page itself does not change."""
+    numbers = {each.instrument for each in page.packed.instruments if each.symbol == symbol}
+    if len(numbers) == len(page.packed.instruments) and all(order.symbol == symbol for order in page.orders):
+        return page
+    part = pb.OpenOrdersResponse()
+    part.CopyFrom(page)
+    part.ClearField("orders")
+    part.orders.extend(order for order in page.orders if order.symbol == symbol)
+    if records := loops.split(page.packed.full):
+        part.packed.full = b"".join([each for each in records if unpack_full_report(each).instrument in numbers])
+    return part
+
+
 def _rows(packed: pb.PackedReports) -> list[ReportRow]:
     # The same record means something else with other instruments, as in another cluster.
     without_records = pb.PackedReports()

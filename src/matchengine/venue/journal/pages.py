@@ -51,11 +51,13 @@ class ReportQuery(msgspec.Struct, frozen=True, kw_only=True):
     """As in journal.proto; ``account`` is None for all, and ``instruments`` are those that have had the symbol.
 
     ``sequence`` is that of the account at ``until``.  With it, a gap in which the account has no report does not count.
+    ``is_spot`` says that none of the instruments is a contract, so that their books have all their orders and fills.
     """
 
     account: int | None
     sequence: int | None = None
     instruments: Collection[int] | None = None
+    is_spot: bool = False
     from_time: int = 0
     to_time: int = 0
     order_id: int = 0

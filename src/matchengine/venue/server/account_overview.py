@@ -1,6 +1,6 @@
 """What a gateway shows with an account, so that one read has all of it."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery
-from matchengine.venue.server.account_fees import rates_in_force
 from matchengine.venue.server.balances import account_balances, assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
@@ -41,16 +40,15 @@ class AccountOverviews:
         """The overview of an account with positions in ``symbols``, at the entry ``index`` that was just applied."""
         engine = engine_of(self._node)
         account = request.account
-        listed = [each.number for each in engine.listed_instruments()]
-        fees = [rates_in_force(engine, account, number) for number in listed if number not in engine.futures.markets]
+        fees = engine.highest_spot_fees(account)
         traded = [each for symbol in symbols for each in engine.instruments_with_symbol(symbol)]
         traded.sort(key=attrgetter("number"))
         overview = pb.AccountOverview(
             balances=account_balances(engine, account, index).balances,
-            assets=() if request.omit_assets else map(wire_asset, _shown_assets(engine, listed)),
+            assets=() if request.omit_assets else map(wire_asset, _shown_assets(engine)),
             instruments=[wire_instrument(engine, each) for each in traded],
-            max_maker_fee=max((maker for maker, _ in fees), default=0),
-            max_taker_fee=max((taker for _, taker in fees), default=0),
+            max_maker_fee=fees.maker,
+            max_taker_fee=fees.taker,
         )
         if (time := await self._last_report_time(account, engine.account_sequence(account))) is not None:
             overview.last_report_time = time
@@ -77,12 +75,12 @@ class AccountOverviews:
         return report.exchange_time
 
 
-def _shown_assets(engine: MatchingEngine, listed: Iterable[int]) -> Sequence[Asset]:
-    """All listed assets, or if there are too many, the assets of the ``listed`` instruments."""
+def _shown_assets(engine: MatchingEngine) -> Sequence[Asset]:
+    """All listed assets, or if there are too many, the assets of the listed instruments."""
     assets = engine.listed_assets()
     if len(assets) <= _MAX_SHOWN_ASSETS:
         return assets
-    numbers = {number for instrument in listed for number in assets_of(engine, instrument)}
+    numbers = {number for each in engine.listed_instruments() for number in assets_of(engine, each.number)}
     return [engine.assets[number - 1] for number in sorted(numbers)]
 
 

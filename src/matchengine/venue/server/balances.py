@@ -1,6 +1,5 @@
 """Assets, balances and the state of funding as clients read them."""
 
-import heapq
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.decimals import format_units
@@ -15,7 +14,6 @@ if TYPE_CHECKING:
 BALANCES_PER_PAGE: Final = 5000
 #: In one response; all would not fit a message.
 _MAX_WITHDRAWALS: Final = 10_000
-_LAST_ACCOUNT: Final = 2**32 - 1
 
 
 def wire_asset(asset: Asset) -> pb.Asset:
@@ -43,20 +41,15 @@ def account_balances(engine: MatchingEngine, account: int, index: int) -> pb.Bal
 
 
 def page_of_balances(engine: MatchingEngine, first_account: int, only: Asset | None) -> pb.BalancesResponse:
-    """Those of whole accounts.  It looks at all balances, and so belongs on a thread."""
+    """Those of whole accounts.  A full page takes milliseconds, and so belongs on a thread."""
     assets = engine.assets
-    wanted = (
-        (account, asset, free, locked)
-        for account, asset, free, locked, _ in engine.all_balances()
-        if account >= first_account and (free or locked) and (only is None or asset == only.number)
-    )
-    rows = heapq.nsmallest(BALANCES_PER_PAGE + 1, wanted)
-    following = rows[-1][0] if len(rows) > BALANCES_PER_PAGE else None
-    if following is not None and following == rows[0][0]:
-        whole = account_balances(engine, following, 0).balances
-        return pb.BalancesResponse(balances=whole, next_account=following + 1 if following < _LAST_ACCOUNT else None)
-    balances = (wire_balance(account, assets[n - 1], *held) for account, n, *held in rows if account != following)
-    return pb.BalancesResponse(balances=balances, next_account=following)
+    rows: list[pb.Balance] = []
+    for account in engine.holders(only.number if only else 0, first_account, BALANCES_PER_PAGE + 1):
+        held = {only.number: engine.balance(account, only.number)} if only else engine.balances(account)
+        if rows and len(rows) + len(held) > BALANCES_PER_PAGE:
+            return pb.BalancesResponse(balances=rows, next_account=account)
+        rows += [wire_balance(account, assets[n - 1], each.free, each.locked) for n, each in held.items()]
+    return pb.BalancesResponse(balances=rows)
 
 
 def funding_status(engine: MatchingEngine, request: pb.FundingStatusRequest) -> pb.FundingStatusResponse:
@@ -72,9 +65,8 @@ def funding_status(engine: MatchingEngine, request: pb.FundingStatusRequest) -> 
         totals = engine.asset_totals()
         for asset in engine.listed_assets():
             status.totals[asset.symbol] = format_units(totals[asset.number], asset.decimals)
-    withdrawals = [each for each in engine.open_withdrawals() if source in ("", each.source)]
-    status.open_withdrawals = len(withdrawals)
-    for each in withdrawals[:_MAX_WITHDRAWALS]:
+    status.open_withdrawals = engine.withdrawal_count(source)
+    for each in engine.open_withdrawals(source, _MAX_WITHDRAWALS):
         asset = assets[each.asset - 1]
         status.withdrawals.add(
             kind=pb.FUNDING_KIND_WITHDRAW,

@@ -1,6 +1,7 @@
 """Wallets and positions as clients read them."""
 
-import heapq
+from bisect import bisect_left
+from itertools import groupby
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.decimals import (
@@ -9,7 +10,7 @@ from matchengine.exchange.decimals import (
     format_quantity,
 )
 from matchengine.exchange.futures.contracts import Contract
-from matchengine.exchange.futures.wallets import BUY, SELL, Position, Wallet
+from matchengine.exchange.futures.wallets import BUY, KEYS_PER_ACCOUNT, SELL, Position, Wallet
 from matchengine.v1 import futures_pb2 as pb
 from matchengine.venue.server.contract_views import wire_amount
 from matchengine.venue.server.market_data import wire_order
@@ -94,15 +95,13 @@ def _wire_position(position: Position) -> pb.FuturesPosition:
 
 
 def page_of_positions(engine: MatchingEngine, market: ContractMarket, first_account: int) -> pb.PositionsResponse:
-    """The positions and conditional orders of whole accounts.  It looks at all of them, and so belongs on a thread."""
+    """The positions and conditional orders of whole accounts.  It sorts all their keys, and belongs on a thread."""
     futures = engine.futures
     contract = market.contract
-    accounts = {position.wallet.account for position in market.open_positions.values()}
-    for order in futures.conditional_orders.values():
-        if order.position.contract is contract:
-            accounts.add(order.command.account)
+    keys = sorted(market.open_positions.keys() | market.conditional_keys)
+    later_keys = keys[bisect_left(keys, first_account * KEYS_PER_ACCOUNT) :]
     page = pb.PositionsResponse()
-    for account in heapq.nsmallest(_ROWS_PER_PAGE + 1, [each for each in accounts if each >= first_account]):
+    for account, _ in groupby(later_keys, lambda key: key // KEYS_PER_ACCOUNT):
         if len(page.positions) + len(page.conditional_orders) >= _ROWS_PER_PAGE:
             page.next_account = account
             break

@@ -1,6 +1,8 @@
-"""Which instruments a client is told of.  Only a request for all of them walks the delisted ones."""
+"""Which instruments a client is told of.  Only a request for them walks the delisted or the redeemed ones."""
 
+from bisect import bisect_right
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -17,8 +19,15 @@ def requested_instruments(engine: MatchingEngine, request: pb.InstrumentsRequest
     """The instruments that pass the request's filters, in a sequence that later listings do not change."""
     if request.index_only:
         return ()
+    if request.with_redeemed and not (request.symbol or request.listed_only):
+        return tuple(engine.instruments[request.after_instrument :])
+    chosen = _chosen_instruments(engine, request)
+    return chosen[bisect_right(chosen, request.after_instrument, key=attrgetter("number")) :]
+
+
+def _chosen_instruments(engine: MatchingEngine, request: pb.InstrumentsRequest) -> Sequence[Instrument]:
     if not request.symbol:
-        return engine.listed_instruments() if request.listed_only else tuple(engine.instruments)
+        return engine.listed_instruments() if request.listed_only else engine.unredeemed_instruments()
     if not request.listed_only:
         return engine.instruments_with_symbol(request.symbol)
     latest = engine.find_instrument(request.symbol)

@@ -127,9 +127,11 @@ class JournalPages:
 
     async def reports(self, request: pb.ReportQuery, reader: ReportReader, index: int) -> pb.ReportPage:
         """The page that ``reader`` finds, which is that of reports or of orders."""
+        instruments = self._instruments(request.symbol) if request.symbol else None
         query = self._query(
             request,
-            instruments=self._instruments(request.symbol) if request.symbol else None,
+            instruments=instruments,
+            is_spot=instruments is not None and self._engine.futures.markets.keys().isdisjoint(instruments),
             order_id=request.order_id,
             cl_ord_id=request.cl_ord_id or _cl_ord_id(request.client_id),
             first_order_id=request.first_order_id,

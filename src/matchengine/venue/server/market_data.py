@@ -169,16 +169,16 @@ class MarketDataService(MarketDataServicer):
 
     @unary
     async def OpenOrders(self, request: pb.OpenOrdersRequest) -> pb.OpenOrdersResponse:
-        """An account's open orders."""
+        """An account's open orders, in one instrument or in all."""
         index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
         engine, response = engine_of(self._node), pb.OpenOrdersResponse()
+        account, after = request.account, request.after_order_id
 
         def look() -> list[tuple[OpenOrder, FullReport | None]]:
             """Fill in the response, and return the orders that have yet to be translated."""
-            # No more than a page: the others would take most of the time, for every page again.
-            page = engine.open_orders(request.account, request.after_order_id, MAX_ORDERS + 1)
-            response.more, response.sequence = len(page) > MAX_ORDERS, engine.account_sequence(request.account)
+            page = engine.open_orders(account, after, MAX_ORDERS + 1, request.symbol)
+            response.more, response.sequence = len(page) > MAX_ORDERS, engine.account_sequence(account)
             page, applied = page[:MAX_ORDERS], self._node.applied
             if request.packed and self._is_recorded:
                 # A record lacks the price that a stop waits for now, so those orders stay messages.
@@ -188,7 +188,7 @@ class MarketDataService(MarketDataServicer):
             return [(order, engine.order_status(order, applied) if self._is_recorded else None) for order in page]
 
         # For a few orders, a thread would cost more than the work.
-        is_short = engine.order_count(request.account) <= REPORTS_AT_ONCE
+        is_short = engine.has_few_orders(account, after, REPORTS_AT_ONCE, request.symbol)
         response.index, found = (index, look()) if is_short else await self._node.examine(look)
         for place, (order, status) in enumerate(found, 1):
             response.orders.append(wire_order(engine, order, response.index, status))

@@ -31,8 +31,8 @@ def pack_request(engine: MatchingEngine, request: pb.RedeemRequest, *, may_read_
         raise InvalidArgumentError(f"currency: {currency.symbol} is the asset to redeem; pay in another one")
     terms = RedemptionTerms(asset.number, _parse_price(request.price), currency.number, request.payer)
     is_new = engine.redemption(asset.number) is None
-    holders = engine.holders(asset.number) if may_read_books and is_new else []
-    return pack_redemption(terms, holders[:HOLDERS_PER_ENTRY])
+    holders = engine.holders(asset.number, most=HOLDERS_PER_ENTRY) if may_read_books and is_new else []
+    return pack_redemption(terms, holders)
 
 
 def _parse_price(text: str) -> int:

@@ -50,25 +50,41 @@ async def _mark_from_journal(reader: ExchangeReader, symbol: str, last_price: st
 
 
 class DelistedMarkets:
-    """The delisted ones among ``instruments``.  They never change, so rankings share them until more are delisted."""
+    """The delisted markets, redeemed ones too.  They never change, so rankings share them, and read only the news."""
 
-    def __init__(self, instruments: Sequence[pb.Instrument], quote: str) -> None:
-        self._count = len(instruments)
-        self._listed = {each.instrument for each in instruments if not each.delisted}
+    def __init__(self, quote: str) -> None:
+        self._quote = quote
+        self._count = 0
+        self._listed: set[int] = set()
         self.by_number: dict[int, ListedMarket] = {}
         #: The last market between two assets that has traded.
         self.by_pair: dict[frozenset[str], ListedMarket] = {}
         #: The number of the first market that was priced in each asset.
         self.first_by_quote: dict[str, int] = {}
         #: The number of the last instrument with each symbol, which may still be listed.
-        self.last_by_symbol = {each.symbol: each.instrument for each in instruments}
+        self.last_by_symbol: dict[str, int] = {}
+
+    async def update(self, reader: ExchangeReader, listed: Sequence[pb.Instrument]) -> None:
+        """Read the instruments from the first one on that is new, or is not ``listed`` any more."""
+        ended = self._listed - {each.instrument for each in listed}
+        after = min(ended, default=self._count + 1) - 1
+        instruments = (await reader.instruments(with_redeemed=True, after=after)).instruments
+        self._count = after + len(instruments)
+        self._listed = {number for number in self._listed if number <= after}
         for each in instruments:
-            if each.delisted and is_spot(each):
-                market = market_of(pb.InstrumentStatusResponse(instrument=each, last_price=each.final_price), quote)
-                self.by_number[each.instrument] = market
-                self.first_by_quote.setdefault(market.quote, each.instrument)
-                if each.final_price:
-                    self.by_pair[frozenset((market.base, market.quote))] = market
+            self.last_by_symbol[each.symbol] = each.instrument
+            if not each.delisted:
+                self._listed.add(each.instrument)
+            elif is_spot(each):
+                self._add(each)
+
+    def _add(self, instrument: pb.Instrument) -> None:
+        number = instrument.instrument
+        status = pb.InstrumentStatusResponse(instrument=instrument, last_price=instrument.final_price)
+        market = self.by_number[number] = market_of(status, self._quote)
+        self.first_by_quote[market.quote] = min(number, self.first_by_quote.get(market.quote, number))
+        if instrument.final_price:
+            self.by_pair[frozenset((market.base, market.quote))] = market
 
     def is_current(self, listed: Sequence[pb.Instrument], traded: Collection[int], quotes: set[str]) -> bool:
         """Whether the same instruments are still ``listed``, and it knows all that accounts have traded.

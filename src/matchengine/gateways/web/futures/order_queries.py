@@ -45,9 +45,9 @@ async def _book_order(futures: Futures, call: Call) -> ReportRow:
 
 async def _open_orders(futures: Futures, call: Call) -> list[ReportRow]:
     symbol = await chosen_symbol(futures, call)
-    pages = [page async for page in futures.server.reader_of(call).order_pages(packed=True)]
+    pages = [page async for page in futures.server.reader_of(call).order_pages(packed=True, symbol=symbol)]
     of_futures = (order for page in pages for order in open_rows(page) if order.futures is not None)
-    return [order for order in of_futures if order.symbol.endswith(PERPETUAL) and symbol in ("", order.symbol)]
+    return [order for order in of_futures if order.symbol.endswith(PERPETUAL)]
 
 
 # --- orders in the book --------------------------------------------------------------------

@@ -94,9 +94,8 @@ async def open_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
     reader = spot.server.reader_of(call)
     if symbol:
         await spot.market_data.listed(symbol)
-    pages = [page async for page in reader.order_pages(packed=True)]
-    of_spot = (order for page in pages for order in open_rows(page) if order.futures is None)
-    orders = [order for order in of_spot if symbol in ("", order.symbol)]
+    pages = [page async for page in reader.order_pages(packed=True, symbol=symbol)]
+    orders = [order for page in pages for order in open_rows(page) if order.futures is None]
     stop_prices = {order.order_id: order.stop_price for page in pages for order in page.orders}
     lists = await read_open_lists(reader, orders)
     return [answers.queried(each, lists.get(each.order_id), stop_prices.get(each.order_id, "")) for each in orders]

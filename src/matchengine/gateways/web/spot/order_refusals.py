@@ -127,8 +127,9 @@ async def of_two_stops(spot: Spot, call: Call, symbol: str) -> ApiError | None:
     if strict is None or not (most := strict.filters_of(symbol).max_num_algo_orders):
         return None
     async with before_sending(call.deadline_s):
-        orders = [row async for page in spot.server.reader_of(call).order_pages(packed=True) for row in open_rows(page)]
-    present = sum(order.symbol == symbol and order.ord_type in WITH_STOP for order in orders)
+        pages = spot.server.reader_of(call).order_pages(packed=True, symbol=symbol)
+        orders = [row async for page in pages for row in open_rows(page)]
+    present = sum(order.ord_type in WITH_STOP for order in orders)
     if present + 2 <= most:
         return None
     return rejection("MAX_STOP_ORDERS_REACHED", f"the list adds 2 stop orders to {present}, and the maximum is {most}")
