@@ -24,7 +24,10 @@ class Requests(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.Transport) -> None:
         self._transport = transport
-        self._received = b""
+        self._head = b""
+        self._body: list[bytes] = []
+        #: How many bytes of the body are still to come; None until the head is whole.
+        self._missing: int | None = None
         self._response: asyncio.Future[bytes] | None = None
 
     def send(self, method: str, target: str, key: str) -> asyncio.Future[bytes]:
@@ -35,14 +38,23 @@ class Requests(asyncio.Protocol):
         return self._response
 
     def data_received(self, data: bytes) -> None:
-        self._received += data
-        head, has_head, body = self._received.partition(_END_OF_HEAD)
-        if has_head and len(body) == int(_LENGTH.search(head)[1]) and not self._response.done():
-            self._received = b""
-            if head.startswith(b"HTTP/1.1 200"):
-                self._response.set_result(body)
-            else:
-                self._response.set_exception(RuntimeError(f"a request was refused: {body.decode()}"))
+        if self._missing is None:
+            self._head, has_head, data = (self._head + data).partition(_END_OF_HEAD)
+            if not has_head:
+                return
+            self._missing = int(_LENGTH.search(self._head)[1])
+        self._body.append(data)
+        self._missing -= len(data)
+        if self._missing or self._response.done():
+            return
+        body = b"".join(self._body)
+        if self._head.startswith(b"HTTP/1.1 200"):
+            self._response.set_result(body)
+        else:
+            self._response.set_exception(RuntimeError(f"a request was refused: {body.decode()}"))
+        self._head = b""
+        self._body = []
+        self._missing = None
 
     def connection_lost(self, _error: Exception | None) -> None:
         if self._response and not self._response.done():

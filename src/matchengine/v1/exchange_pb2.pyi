@@ -1189,18 +1189,22 @@ class GrantsResponse(_message.Message):
     def __init__(self, traders: _Optional[_Iterable[_Union[TraderGrants, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class AccountRequest(_message.Message):
-    __slots__ = ("account", "trader", "with_overview", "omit_assets", "omit_settled")
+    __slots__ = ("account", "trader", "with_overview", "omit_assets", "omit_settled", "symbol", "omit_positions")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     WITH_OVERVIEW_FIELD_NUMBER: _ClassVar[int]
     OMIT_ASSETS_FIELD_NUMBER: _ClassVar[int]
     OMIT_SETTLED_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    OMIT_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     with_overview: bool
     omit_assets: bool
     omit_settled: bool
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., with_overview: _Optional[bool] = ..., omit_assets: _Optional[bool] = ..., omit_settled: _Optional[bool] = ...) -> None: ...
+    symbol: str
+    omit_positions: bool
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., with_overview: _Optional[bool] = ..., omit_assets: _Optional[bool] = ..., omit_settled: _Optional[bool] = ..., symbol: _Optional[str] = ..., omit_positions: _Optional[bool] = ...) -> None: ...
 
 class Position(_message.Message):
     __slots__ = ("symbol", "quantity", "bought", "bought_amount", "sold", "sold_amount", "fees", "limits", "delisted", "cash", "bought_avg_px", "sold_avg_px", "instrument", "base_fees")
@@ -1416,20 +1420,22 @@ class InstrumentsRequest(_message.Message):
     def __init__(self, with_sequences: _Optional[bool] = ..., listed_only: _Optional[bool] = ..., symbol: _Optional[str] = ..., index_only: _Optional[bool] = ..., with_redeemed: _Optional[bool] = ..., after_instrument: _Optional[int] = ..., markets: _Optional[_Union[MarketQuery, _Mapping]] = ...) -> None: ...
 
 class MarketQuery(_message.Message):
-    __slots__ = ("known_listing", "symbols", "with_statuses", "with_books", "with_contracts", "window_start")
+    __slots__ = ("known_listing", "symbols", "with_statuses", "with_books", "with_contracts", "window_start", "with_medians")
     KNOWN_LISTING_FIELD_NUMBER: _ClassVar[int]
     SYMBOLS_FIELD_NUMBER: _ClassVar[int]
     WITH_STATUSES_FIELD_NUMBER: _ClassVar[int]
     WITH_BOOKS_FIELD_NUMBER: _ClassVar[int]
     WITH_CONTRACTS_FIELD_NUMBER: _ClassVar[int]
     WINDOW_START_FIELD_NUMBER: _ClassVar[int]
+    WITH_MEDIANS_FIELD_NUMBER: _ClassVar[int]
     known_listing: bytes
     symbols: _containers.RepeatedScalarFieldContainer[str]
     with_statuses: bool
     with_books: bool
     with_contracts: bool
     window_start: int
-    def __init__(self, known_listing: _Optional[bytes] = ..., symbols: _Optional[_Iterable[str]] = ..., with_statuses: _Optional[bool] = ..., with_books: _Optional[bool] = ..., with_contracts: _Optional[bool] = ..., window_start: _Optional[int] = ...) -> None: ...
+    with_medians: bool
+    def __init__(self, known_listing: _Optional[bytes] = ..., symbols: _Optional[_Iterable[str]] = ..., with_statuses: _Optional[bool] = ..., with_books: _Optional[bool] = ..., with_contracts: _Optional[bool] = ..., window_start: _Optional[int] = ..., with_medians: _Optional[bool] = ...) -> None: ...
 
 class MarketRows(_message.Message):
     __slots__ = ("listing", "statuses", "books", "contracts", "windows", "sequences")

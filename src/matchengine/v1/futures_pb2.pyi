@@ -111,12 +111,36 @@ class FuturesChangeResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
 class ContractsRequest(_message.Message):
-    __slots__ = ("symbol", "with_fundings")
+    __slots__ = ("symbol", "with_fundings", "fundings")
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     WITH_FUNDINGS_FIELD_NUMBER: _ClassVar[int]
+    FUNDINGS_FIELD_NUMBER: _ClassVar[int]
     symbol: str
     with_fundings: bool
-    def __init__(self, symbol: _Optional[str] = ..., with_fundings: _Optional[bool] = ...) -> None: ...
+    fundings: FundingQuery
+    def __init__(self, symbol: _Optional[str] = ..., with_fundings: _Optional[bool] = ..., fundings: _Optional[_Union[FundingQuery, _Mapping]] = ...) -> None: ...
+
+class FundingQuery(_message.Message):
+    __slots__ = ("symbols", "from_time", "to_time", "limit", "newest")
+    SYMBOLS_FIELD_NUMBER: _ClassVar[int]
+    FROM_TIME_FIELD_NUMBER: _ClassVar[int]
+    TO_TIME_FIELD_NUMBER: _ClassVar[int]
+    LIMIT_FIELD_NUMBER: _ClassVar[int]
+    NEWEST_FIELD_NUMBER: _ClassVar[int]
+    symbols: _containers.RepeatedScalarFieldContainer[str]
+    from_time: int
+    to_time: int
+    limit: int
+    newest: bool
+    def __init__(self, symbols: _Optional[_Iterable[str]] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., limit: _Optional[int] = ..., newest: _Optional[bool] = ...) -> None: ...
+
+class FundingPage(_message.Message):
+    __slots__ = ("fundings", "symbols")
+    FUNDINGS_FIELD_NUMBER: _ClassVar[int]
+    SYMBOLS_FIELD_NUMBER: _ClassVar[int]
+    fundings: _containers.RepeatedCompositeFieldContainer[PastFunding]
+    symbols: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, fundings: _Optional[_Iterable[_Union[PastFunding, _Mapping]]] = ..., symbols: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PastFunding(_message.Message):
     __slots__ = ("time", "funding_rate", "mark_price")
@@ -157,14 +181,16 @@ class Contract(_message.Message):
     def __init__(self, instrument: _Optional[_Union[_exchange_pb2.Instrument, _Mapping]] = ..., terms: _Optional[_Union[ContractTerms, _Mapping]] = ..., mark_price: _Optional[str] = ..., is_pinned: _Optional[bool] = ..., last_price: _Optional[str] = ..., funding_rate: _Optional[str] = ..., next_funding_time: _Optional[int] = ..., open_interest: _Optional[str] = ..., fundings: _Optional[_Iterable[_Union[PastFunding, _Mapping]]] = ..., highest_price: _Optional[str] = ..., largest_position: _Optional[str] = ..., highest_own_taker_fee: _Optional[int] = ...) -> None: ...
 
 class ContractsResponse(_message.Message):
-    __slots__ = ("contracts", "index", "exchange_time")
+    __slots__ = ("contracts", "index", "exchange_time", "fundings")
     CONTRACTS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    FUNDINGS_FIELD_NUMBER: _ClassVar[int]
     contracts: _containers.RepeatedCompositeFieldContainer[Contract]
     index: int
     exchange_time: int
-    def __init__(self, contracts: _Optional[_Iterable[_Union[Contract, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
+    fundings: FundingPage
+    def __init__(self, contracts: _Optional[_Iterable[_Union[Contract, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., fundings: _Optional[_Union[FundingPage, _Mapping]] = ...) -> None: ...
 
 class FuturesPosition(_message.Message):
     __slots__ = ("account", "symbol", "position_side", "quantity", "notional", "entry_price", "break_even_price", "mark_price", "liquidation_price", "unrealized_profit", "realized_profit", "leverage", "isolated", "isolated_wallet", "position_margin", "order_margin", "maintenance_margin", "bid_notional", "ask_notional", "update_time")

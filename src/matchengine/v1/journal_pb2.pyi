@@ -1,11 +1,23 @@
 from matchengine.v1 import exchange_pb2 as _exchange_pb2
 from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
 from collections.abc import Iterable as _Iterable, Mapping as _Mapping
 from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
+
+class OrderKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    ORDER_KIND_ANY: _ClassVar[OrderKind]
+    ORDER_KIND_SECOND_LEG: _ClassVar[OrderKind]
+    ORDER_KIND_CONDITIONAL: _ClassVar[OrderKind]
+    ORDER_KIND_LIQUIDATION: _ClassVar[OrderKind]
+ORDER_KIND_ANY: OrderKind
+ORDER_KIND_SECOND_LEG: OrderKind
+ORDER_KIND_CONDITIONAL: OrderKind
+ORDER_KIND_LIQUIDATION: OrderKind
 
 class Paging(_message.Message):
     __slots__ = ("limit", "after", "newest")
@@ -18,7 +30,7 @@ class Paging(_message.Message):
     def __init__(self, limit: _Optional[int] = ..., after: _Optional[bytes] = ..., newest: _Optional[bool] = ...) -> None: ...
 
 class ReportQuery(_message.Message):
-    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id", "packed", "events", "before_order_id")
+    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id", "packed", "events", "before_order_id", "kind")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
@@ -35,6 +47,7 @@ class ReportQuery(_message.Message):
     PACKED_FIELD_NUMBER: _ClassVar[int]
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     BEFORE_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     all_accounts: bool
@@ -51,7 +64,8 @@ class ReportQuery(_message.Message):
     packed: bool
     events: bool
     before_order_id: int
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ..., packed: _Optional[bool] = ..., events: _Optional[bool] = ..., before_order_id: _Optional[int] = ...) -> None: ...
+    kind: OrderKind
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ..., packed: _Optional[bool] = ..., events: _Optional[bool] = ..., before_order_id: _Optional[int] = ..., kind: _Optional[_Union[OrderKind, str]] = ...) -> None: ...
 
 class ReportPage(_message.Message):
     __slots__ = ("reports", "next", "more", "complete_since", "index", "has_loss", "packed", "busted_trade_ids")

@@ -4,6 +4,7 @@ import json
 from collections import Counter
 from contextlib import contextmanager
 from itertools import count
+from unittest.mock import AsyncMock
 
 import pytest
 from running_gateway import WebCaller
@@ -15,6 +16,7 @@ from matchengine.gateways.web.spot import filters
 from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange_reads import ExchangeReads
+from matchengine.venue.client.gateway_reader import GatewayReader
 from matchengine.venue.server import market_rows, market_windows
 from matchengine.venue.server.market_data import MarketDataService
 from signed_requests import Request
@@ -230,3 +232,38 @@ def test_a_window_begins_where_the_journal_does(tmp_path):
         rows = site.get(TICKERS[0])
         assert rows == [site.get(f"{TICKERS[0]}?symbol={symbol}") for symbol in PAIRS]
         assert (rows[0]["count"], rows[0]["openTime"] > rows[1]["openTime"]) == (1, True)
+
+
+def test_the_fundings_of_all_contracts_are_those_of_each(site, reads, monkeypatch):
+    for symbol in CONTRACTS:
+        site.trade(symbol, "100")
+    site.venue.advance(hours=33)
+    start_ms = site.get("/fapi/v1/fundingRate")[2]["fundingTime"]
+    periods = ("", f"startTime={start_ms}", f"endTime={start_ms}", f"startTime={start_ms + 1}&endTime={10**14 - 1}")
+    paths = [f"/fapi/v1/fundingRate?limit={limit}&{period}".rstrip("&") for limit in (1, 3, 100) for period in periods]
+    reads.clear()
+    found = [*map(site.get, paths)]
+    assert reads["ContractsResponse"] == len(paths)
+    assert [*map(len, found)] == [1, 1, 1, 1, 3, 3, 3, 3, 8, 6, 4, 4]
+    monkeypatch.setattr(GatewayReader, "past_fundings", AsyncMock(return_value=None))
+    assert [*map(site.get, paths)] == found
+
+
+def test_a_ranking_reads_no_market_by_itself_and_has_each_change_of_a_median(reads):
+    with Venue(FILE, 'venue.ranking = "1-2"') as venue:
+        site = Site(venue)
+
+        def mark():
+            venue.advance(seconds=1)
+            reads.clear()
+            found = site.get("/ranking")["marks"][PAIRS[0]]
+            assert "InstrumentStatusResponse" not in reads
+            return found
+
+        site.client.set_rules(PAIRS[0], positions=True)
+        site.trade(PAIRS[0], "100")
+        assert mark() == "100.00"
+        largest = site.trade(PAIRS[0], "110", "5")
+        assert mark() == "110.00"
+        site.client.bust(largest)
+        assert mark() == "100.00"

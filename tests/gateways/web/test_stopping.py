@@ -12,11 +12,12 @@ from websockets.exceptions import ConnectionClosed
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import serving as server
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.server import connection
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.server import Settings
 from matchengine.gateways.web.serving import listen, serving
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.gateway_reader import GatewayReader
 
 REQUESTS = {
     "ws-api/v3": {"id": 1, "method": "exchangeInfo"},
@@ -40,12 +41,12 @@ async def test_each_request_in_flight_gets_its_result_or_an_error(tmp_path, monk
     begun = asyncio.Queue()
     may_answer = asyncio.Event()
 
-    async def symbols(_market_data):
+    async def markets(_reader, _query):
         begun.put_nowait(None)
         await may_answer.wait()
-        return []
+        return pb.InstrumentsResponse()
 
-    monkeypatch.setattr(MarketData, "symbols", symbols)
+    monkeypatch.setattr(GatewayReader, "markets", markets)
     monkeypatch.setattr(WebGateway, "keep_to_cluster", lambda _gateway: asyncio.sleep(0))
     monkeypatch.setattr(server, "_TIMEOUT_S", 60 if is_in_time else 0)
     monkeypatch.setattr(connection, "_LAST_WORDS_S", 60)

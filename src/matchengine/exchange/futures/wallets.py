@@ -281,11 +281,6 @@ class Position:
         """The rest of the initial margin."""
         return self.initial_margin() - self.position_margin()
 
-    def liquidation_mark(self) -> int:
-        """The mark at which it is liquidated while the other marks stay; 0 if there is none."""
-        groups = [] if self.wallet.is_exempt else self.wallet.margin_groups()
-        return next((group.liquidation_mark(self.contract) for group in groups if self in group.positions), 0)
-
     def maintenance_margin(self) -> int:
         """The equity at which it is liquidated."""
         return self.contract.maintenance_margin(abs(self.notional()))
@@ -318,11 +313,28 @@ class MarginGroup(msgspec.Struct, frozen=True):
         """The sum for its positions."""
         return sum([each.maintenance_margin() for each in self.positions])
 
-    def liquidation_mark(self, contract: Contract) -> int:
-        """The mark of a contract at which the group is liquidated while the other marks stay; 0 if there is none."""
-        legs = [each for each in self.positions if each.contract is contract]
-        others = MarginGroup(self.backing, [each for each in self.positions if each.contract is not contract])
-        backing = others.equity() - others.maintenance_margin() - sum(each.cost for each in legs)
+
+class LiquidationMarks:
+    """The marks at which a wallet's positions are liquidated.  Each margin group is added up once for all of them."""
+
+    def __init__(self, wallet: Wallet) -> None:
+        #: By position: what its group has above the maintenance margin, and the group's positions in its contract.
+        self._groups: dict[Position, tuple[int, list[Position]]] = {}
+        for group in [] if wallet.is_exempt else wallet.margin_groups():
+            spare = group.equity() - group.maintenance_margin()
+            by_contract: dict[int, list[Position]] = {}
+            for position in group.positions:
+                legs = by_contract.setdefault(position.contract.number, [])
+                legs.append(position)
+                self._groups[position] = spare, legs
+
+    def of(self, position: Position) -> int:
+        """The mark at which a position is liquidated while the other marks stay; 0 if there is none."""
+        if position not in self._groups:
+            return 0
+        spare, legs = self._groups[position]
+        contract = position.contract
+        backing = spare - sum(each.unrealized_profit() - each.maintenance_margin() + each.cost for each in legs)
         mark = contract.mark
         # The brackets are those at the result.  The margin is convex, so each round gets at least one bracket nearer.
         for _ in range(len(legs) * len(contract.terms.brackets) + 1):

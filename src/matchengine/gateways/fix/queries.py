@@ -197,9 +197,14 @@ class Queries:
         return first
 
     async def _positions(self, request: Message) -> list[OutgoingMessage]:
-        booked = (await self._reader.account_status()).positions
-        symbols = {each.symbol for each in await self._listed(request)}
-        found = [each for each in booked if not each.delisted and each.symbol in symbols]
+        symbol = request.get(Tag.Symbol)
+        # The overview has the instruments of the positions.
+        status = await self._reader.account_status(
+            with_overview=True, omit_assets=True, omit_settled=True, symbol=symbol
+        )
+        offered = {each.symbol for each in status.overview.instruments if is_offered(each)}
+        listed = (each for each in status.positions if not each.delisted and each.symbol in offered)
+        found = [each for each in listed if symbol in ("", each.symbol)]
         account = self._account
         shared: Body = [(710, request.get(710)), (727, len(found)), (728, _VALID if found else _NOTHING_FOUND)]
         # One party is required: the account of the positions.

@@ -261,6 +261,8 @@ class ReportArguments(PageArguments, total=False):
     executions: bool
     #: Only the reports that are about no order: movements of money, and the events of futures.
     events: bool
+    #: An ``OrderKind`` of journal.proto.  To save time, a list of orders may leave out those of other kinds.
+    kind: int
     #: All accounts instead of the reader's account.  With certificates, this requires the admin role.
     all_accounts: bool
     #: The page may have packed records instead of messages; :func:`.packed_pages.page_rows` reads both forms.

@@ -5,7 +5,10 @@ of the latest records are kept, which saves a gateway a fifth of its time for 15
 rows, and must not change them.
 """
 
+from collections.abc import Iterator
 from functools import lru_cache
+from heapq import merge
+from itertools import chain, repeat
 from operator import attrgetter
 from typing import Final
 
@@ -26,16 +29,27 @@ _KEPT_ROWS: Final = 16_384
 
 def page_rows(page: ReportPage) -> list[ReportRow]:
     """The reports of a page of the journal."""
+    return [*each_page_row(page)]
+
+
+def each_page_row(page: ReportPage) -> Iterator[ReportRow]:
+    """The same, translated on demand."""
     rows = _rows(page.packed)
     if busted := set(page.busted_trade_ids):
         fill = ReportType.TRADE  # the report of the bust has the same trade id
-        rows = [replace(row, busted=True) if row.trade_id in busted and row.exec_type == fill else row for row in rows]
-    return [*map(row_of, page.reports), *rows]
+        rows = (replace(row, busted=True) if row.trade_id in busted and row.exec_type == fill else row for row in rows)
+    return chain(map(row_of, page.reports), rows)
 
 
 def open_rows(page: pb.OpenOrdersResponse) -> list[ReportRow]:
     """The state of each order in a page of open orders, the oldest first."""
-    return sorted([*map(state_of, page.orders), *_rows(page.packed)], key=attrgetter("order_id"))
+    return [*each_open_row(page)]
+
+
+def each_open_row(page: pb.OpenOrdersResponse) -> Iterator[ReportRow]:
+    """The same, translated on demand."""
+    rows = _rows(page.packed)
+    return iter(merge(map(state_of, page.orders), rows, key=attrgetter("order_id"))) if page.orders else rows
 
 
 def orders_in(page: pb.OpenOrdersResponse, symbol: str) -> pb.OpenOrdersResponse:
@@ -52,13 +66,18 @@ def orders_in(page: pb.OpenOrdersResponse, symbol: str) -> pb.OpenOrdersResponse
     return part
 
 
-def _rows(packed: pb.PackedReports) -> list[ReportRow]:
+def _rows(packed: pb.PackedReports) -> Iterator[ReportRow]:
     # The same record means something else with other instruments, as in another cluster.
     without_records = pb.PackedReports()
     without_records.CopyFrom(packed)  # three times as fast as to copy the instruments and the assets
     without_records.ClearField("full")
-    names = without_records.SerializeToString()
-    return [_row(record, names) for record in loops.split(packed.full)]
+    return map(_row, loops.split(packed.full), repeat(_shared(without_records.SerializeToString())))
+
+
+@lru_cache(maxsize=16)
+def _shared(names: bytes) -> bytes:
+    """The first object with these bytes.  Each row would compare a copy with it, and keep that copy in memory."""
+    return names
 
 
 @lru_cache(maxsize=_KEPT_ROWS)

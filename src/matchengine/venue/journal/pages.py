@@ -15,6 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from matchengine.errors import InputError
+from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal.cursors import sequence_at
 from matchengine.venue.journal.loops import loops
@@ -67,6 +68,8 @@ class ReportQuery(msgspec.Struct, frozen=True, kw_only=True):
     first_trade_id: int = 0
     executions: bool = False
     events: bool = False
+    #: Chooses the orders of a list by their first reports.
+    is_wanted: Callable[[FullReport], bool] | None = None
 
     def instrument_mask(self) -> bytes:
         """The ``instruments`` of a Match."""

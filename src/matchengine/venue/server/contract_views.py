@@ -1,16 +1,23 @@
 """Contracts as clients read them."""
 
-from typing import TYPE_CHECKING
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from heapq import merge
+from itertools import islice
+from operator import attrgetter
+from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.decimals import format_mark, format_price, format_quantity, format_rare_units
-from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, Contract
-from matchengine.exchange.types import WHOLE_RATE
+from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, Contract, PastFunding
+from matchengine.exchange.types import MAX_INT64, WHOLE_RATE
 from matchengine.v1 import futures_pb2 as pb
 from matchengine.venue.server.instrument_status import wire_instrument
 
 if TYPE_CHECKING:
     from matchengine.exchange.futures.state import ContractMarket
     from matchengine.exchange.matching_engine import MatchingEngine
+
+_TIME: Final = attrgetter("time")
 
 
 def wire_amount(contract: Contract, units: int) -> str:
@@ -35,10 +42,35 @@ def wire_contract(engine: MatchingEngine, market: ContractMarket, *, with_fundin
         largest_position=format_quantity(instrument, contract.largest_position),
         highest_own_taker_fee=contract.highest_own_taker_fee(),
     )
-    for each in contract.fundings if with_fundings else ():
-        rate = format_rare_units(each.rate, FUNDING_DECIMALS)
-        message.fundings.add(time=each.time, funding_rate=rate, mark_price=format_mark(instrument, each.mark))
+    if with_fundings:
+        message.fundings.extend(_wire_funding(contract, each) for each in contract.fundings)
     return message
+
+
+def _wire_funding(contract: Contract, funding: PastFunding) -> pb.PastFunding:
+    rate = format_rare_units(funding.rate, FUNDING_DECIMALS)
+    return pb.PastFunding(
+        time=funding.time, funding_rate=rate, mark_price=format_mark(contract.instrument, funding.mark)
+    )
+
+
+def page_of_fundings(contracts: Sequence[Contract], query: pb.FundingQuery) -> pb.FundingPage:
+    """The fundings of these contracts that a query asks for."""
+    to_time = query.to_time if query.HasField("to_time") else MAX_INT64
+
+    def of_one(contract: Contract) -> Iterator[tuple[PastFunding, Contract]]:
+        # After a repair of the exchange's time, they are not in order.
+        past = sorted(contract.fundings, key=_TIME)
+        places = range(bisect_left(past, query.from_time, key=_TIME), bisect_left(past, to_time, key=_TIME))
+        return ((past[place], contract) for place in (reversed(places) if query.newest else places))
+
+    step = -1 if query.newest else 1
+    merged = merge(*map(of_one, contracts[::step]), key=lambda each: each[0].time, reverse=query.newest)
+    page = pb.FundingPage()
+    for funding, contract in [*islice(merged, query.limit)][::step]:
+        page.fundings.append(_wire_funding(contract, funding))
+        page.symbols.append(contract.instrument.symbol)
+    return page
 
 
 def contract_mark(engine: MatchingEngine, number: int) -> object:

@@ -1,6 +1,7 @@
 """Wallets and positions as clients read them."""
 
 from bisect import bisect_left
+from collections.abc import Collection
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, cast
 
@@ -10,7 +11,7 @@ from matchengine.exchange.decimals import (
     format_quantity,
 )
 from matchengine.exchange.futures.contracts import Contract
-from matchengine.exchange.futures.wallets import BUY, KEYS_PER_ACCOUNT, SELL, Position, Wallet
+from matchengine.exchange.futures.wallets import BUY, KEYS_PER_ACCOUNT, SELL, LiquidationMarks, Position, Wallet
 from matchengine.v1 import futures_pb2 as pb
 from matchengine.venue.server.contract_views import wire_amount
 from matchengine.venue.server.market_data import wire_order
@@ -24,8 +25,8 @@ if TYPE_CHECKING:
 _ROWS_PER_PAGE: Final = 2000
 
 
-def wire_wallet(engine: MatchingEngine, account: int) -> pb.WalletResponse:
-    """An account's wallet, settings and positions."""
+def wire_wallet(engine: MatchingEngine, account: int, only: Collection[int] | None = None) -> pb.WalletResponse:
+    """An account's wallet, with its settings and positions in all contracts or ``only`` in some."""
     futures = engine.futures
     response = pb.WalletResponse(sequence=engine.account_sequence(account))
     if not futures.markets:
@@ -51,8 +52,12 @@ def wire_wallet(engine: MatchingEngine, account: int) -> pb.WalletResponse:
     response.hedge_mode = wallet.is_hedged
     response.exempt = wallet.is_exempt
     response.update_time = wallet.update_time
-    response.settings.extend(_wire_settings(wallet, market.contract) for market in futures.markets.values())
-    response.positions.extend(map(_wire_position, positions))
+    numbers = futures.markets.keys() if only is None else futures.markets.keys() & only
+    markets = (futures.markets[number] for number in sorted(numbers))
+    response.settings.extend(_wire_settings(wallet, market.contract) for market in markets)
+    if shown := [each for each in positions if each.contract.number in numbers]:
+        marks = LiquidationMarks(wallet)
+        response.positions.extend(_wire_position(each, marks) for each in shown)
     return response
 
 
@@ -66,7 +71,7 @@ def _wire_settings(wallet: Wallet, contract: Contract) -> pb.ContractSettings:
     )
 
 
-def _wire_position(position: Position) -> pb.FuturesPosition:
+def _wire_position(position: Position, marks: LiquidationMarks) -> pb.FuturesPosition:
     contract = position.contract
     instrument = contract.instrument
     decimals = contract.asset.decimals
@@ -79,7 +84,7 @@ def _wire_position(position: Position) -> pb.FuturesPosition:
         entry_price=format_entry_price(instrument, position.cost, decimals, position.lots),
         break_even_price=format_entry_price(instrument, position.break_even_cost, decimals, position.lots),
         mark_price=format_mark(instrument, contract.mark),
-        liquidation_price=format_mark(instrument, position.liquidation_mark()),
+        liquidation_price=format_mark(instrument, marks.of(position)),
         unrealized_profit=wire_amount(contract, position.unrealized_profit()),
         realized_profit=wire_amount(contract, position.realized_profit),
         leverage=position.leverage,
@@ -107,7 +112,7 @@ def page_of_positions(engine: MatchingEngine, market: ContractMarket, first_acco
             break
         for position in sorted(futures.wallets[account].positions_in(contract), key=lambda each: each.side):
             if position.lots:
-                page.positions.append(_wire_position(position))
+                page.positions.append(_wire_position(position, LiquidationMarks(position.wallet)))
             for waiting in filter(None, map(engine.order_by_id, position.conditional_orders)):
                 page.conditional_orders.append(wire_order(engine, waiting, 0, engine.order_status(waiting)))
     return page

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Any, Concatenate, Final
 
 from matchengine.errors import InputError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
+from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.layout import TRADE
 from matchengine.exchange.money_codec import MAX_NAME_BYTES
-from matchengine.exchange.types import ExecType
+from matchengine.exchange.types import ExecType, FuturesFlag
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.util.times import SECOND_NS
@@ -49,6 +50,21 @@ _NO_CLUSTER: Final = b"0" * 16
 _TOKEN_BYTES: Final = 32
 #: After so much processor time, a search lets other queries and the orders have their turn.
 _TURN_S: Final = 0.1
+
+
+def _is_second_leg(first: FullReport) -> bool:
+    return first.attributes is not None and bool(first.attributes.oco_leg)
+
+
+def _has_flag(flag: FuturesFlag, first: FullReport) -> bool:
+    return first.futures is not None and bool(first.futures.flags & flag)
+
+
+_ORDER_KINDS: Final[dict[int, Callable[[FullReport], bool]]] = {
+    pb.ORDER_KIND_SECOND_LEG: _is_second_leg,
+    pb.ORDER_KIND_CONDITIONAL: partial(_has_flag, FuturesFlag.CONDITIONAL),
+    pb.ORDER_KIND_LIQUIDATION: partial(_has_flag, FuturesFlag.LIQUIDATION),
+}
 
 
 def page_limit(limit: int, unit: str) -> int:
@@ -139,6 +155,7 @@ class JournalPages:
             first_trade_id=request.first_trade_id,
             executions=request.executions,
             events=request.events,
+            is_wanted=_ORDER_KINDS.get(request.kind),
         )
         _, orders, trades = self._engine.totals()
         search = query, self._paging(request.paging), self._exchange.index

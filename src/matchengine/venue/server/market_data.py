@@ -31,7 +31,13 @@ from matchengine.venue.journal import queries
 from matchengine.venue.journal.pages import ReportQuery
 from matchengine.venue.server import balances
 from matchengine.venue.server.account_overview import AccountOverviews
-from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
+from matchengine.venue.server.accounts import (
+    instruments_asked,
+    require_account,
+    require_order,
+    wire_account,
+    wire_grants,
+)
 from matchengine.venue.server.depth_views import add_levels, last_price_of
 from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
@@ -40,7 +46,7 @@ from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_
 from matchengine.venue.server.lifetime_limits import lifetime_limits
 from matchengine.venue.server.market_rows import MarketRows
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
-from matchengine.venue.server.packed_reports import named_in, set_packed
+from matchengine.venue.server.packed_reports import OrderPacker, named_in
 from matchengine.venue.server.redemptions import find_redemption
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
@@ -87,6 +93,7 @@ class MarketDataService(MarketDataServicer):
         self._turns = EventLoopTurns()
         #: For orders that have ended.  Their traders wait for the answer.
         self._share = WorkShare(TRADERS_SHARE)
+        self._packer = OrderPacker()
         self._markets = MarketRows(node, self._turns)
         self._overviews = AccountOverviews(node, self._share)
 
@@ -183,7 +190,7 @@ class MarketDataService(MarketDataServicer):
             if request.packed and self._is_recorded:
                 # A record lacks the price that a stop waits for now, so those orders stay messages.
                 records = [engine.packed_status(order) for order in page if not (order.stop_price or order.trail)]
-                set_packed(response.packed, b"".join(records), engine)
+                self._packer.fill(response.packed, b"".join(records), engine)
                 page = [order for order in page if order.stop_price or order.trail]
             return [(order, engine.order_status(order, applied) if self._is_recorded else None) for order in page]
 
@@ -270,7 +277,9 @@ class MarketDataService(MarketDataServicer):
         """Limits and positions."""
         index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
-        response = wire_account(engine_of(self._node), request.account, omit_settled=request.omit_settled)
+        engine = engine_of(self._node)
+        only = instruments_asked(engine, request)
+        response = wire_account(engine, request.account, omit_settled=request.omit_settled, only=only)
         response.index = index
         if request.with_overview:
             symbols = {position.symbol for position in response.positions}

@@ -6,6 +6,7 @@ turns of a read, so each row shows one moment, and the rows together may not.
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from hashlib import blake2b
 from itertools import batched
 from typing import TYPE_CHECKING, Final
@@ -19,7 +20,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.gateway_reader import MAX_MARKETS
 from matchengine.venue.server.contract_views import contract_mark, wire_contract
 from matchengine.venue.server.depth_views import add_levels, last_price_of
-from matchengine.venue.server.instrument_status import status_mark, status_of
+from matchengine.venue.server.instrument_status import status_mark, status_of, wire_median
 from matchengine.venue.server.market_windows import MarketWindows
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 
@@ -73,6 +74,7 @@ class MarketRows:
         self._node = node
         self._turns = turns
         self._statuses = _Column(status_mark, _status_row)
+        self._with_medians = _Column(_median_mark, partial(_status_row, with_median=True))
         self._books = _Column(_book_mark, _book_row)
         self._contracts = _Column(contract_mark, _contract_row)
         exchange = recorded_exchange_of(node)
@@ -98,7 +100,7 @@ class MarketRows:
         assets = [engine.instrument_assets(number) for number in numbers]
         content = msgspec.msgpack.encode((self._node.cluster_id, numbers, [*engine.futures.markets]))
         self._digest = blake2b(content + repr(assets).encode(), digest_size=_DIGEST_BYTES).digest()
-        for column in self._statuses, self._books, self._contracts:
+        for column in self._statuses, self._with_medians, self._books, self._contracts:
             column.keep_only(set(numbers))
 
     async def fill(self, rows: pb.MarketRows, query: pb.MarketQuery, index: int) -> None:
@@ -131,25 +133,32 @@ class MarketRows:
             else:
                 rows.windows.extend([b""] * len(symbols))
         if query.with_statuses:
-            rows.statuses.extend(await self._status_rows(engine, instruments))
+            column = self._with_medians if query.with_medians else self._statuses
+            rows.statuses.extend(await self._status_rows(column, instruments))
 
-    async def _status_rows(self, engine: MatchingEngine, instruments: Sequence[Instrument | None]) -> list[bytes]:
+    async def _status_rows(self, column: _Column, instruments: Sequence[Instrument | None]) -> list[bytes]:
+        engine = engine_of(self._node)
         listed = filter(None, instruments)
         collecting = (each for each in listed if engine.rule(each.number, Rule.PHASE) != Phase.CONTINUOUS)
-        if all(self._statuses.is_current(engine, each) for each in collecting):
-            return self._statuses.rows(engine, instruments)
+        if all(column.is_current(engine, each) for each in collecting):
+            return column.rows(engine, instruments)
 
         def look() -> list[bytes]:
             still_listed = [None if each is None or engine.is_delisted(each.number) else each for each in instruments]
-            return self._statuses.rows(engine, still_listed)
+            return column.rows(engine, still_listed)
 
         # Any number of orders may cross a book.  Count them on a thread, while no entry is applied.
         _, rows = await self._node.examine(look)
         return rows
 
 
-def _status_row(engine: MatchingEngine, instrument: Instrument) -> bytes:
+def _median_mark(engine: MatchingEngine, number: int) -> object:
+    return status_mark(engine, number), engine.book_sequence(number), engine.bust_count()
+
+
+def _status_row(engine: MatchingEngine, instrument: Instrument, *, with_median: bool = False) -> bytes:
     status = status_of(engine, instrument)
+    status.median_price = wire_median(engine, instrument) if with_median else ""
     status.ClearField("exchange_time")
     return status.SerializeToString()
 

@@ -1,6 +1,7 @@
 """The state of the page and of the operator's methods."""
 
 from collections import defaultdict
+from functools import partial
 
 from matchengine.gateways.web.desk.cluster_watch import ClusterWatch
 from matchengine.gateways.web.desk.profit import Contest
@@ -18,7 +19,13 @@ class Desk:
         self.market_data = market_data
         self.cluster = ClusterWatch(settings.addresses, settings.tls, server.identity)
         self.contest = Contest(
-            server.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path, server.clock
+            server.reader,
+            settings.ranking,
+            settings.ranking_asset,
+            settings.quote,
+            settings.keys.path,
+            server.clock,
+            partial(market_data.statuses, with_median=True),
         )
         #: By cluster and account.
         self.statements = defaultdict[tuple[str, int], WalletStatement](WalletStatement)

@@ -120,10 +120,11 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
     has_contracts = bool(desk.market_data.hidden)
 
     async def row(account: int) -> dict[str, Any]:
+        status = await reader.for_account(account).account_status(omit_settled=True, omit_positions=True)
         return {
             "account": account,
             "name": name_of(account, traders, names),
-            "blocked": (await reader.for_account(account).account_status(omit_settled=True)).limits.blocked,
+            "blocked": status.limits.blocked,
             "keys": len(keys[account]),
             "apiKeys": keys[account],
             "balances": balances[account],
@@ -323,7 +324,8 @@ async def block(desk: Desk, call: Call) -> dict[str, str]:
     text = f"{'blocked' if is_blocked else 'unblocked'} account {account}"
     async with _session(desk, call) as client:
         if await _is_resent(desk, call):
-            status = await desk.server.reader_of(call).for_account(account).account_status(omit_settled=True)
+            reader = desk.server.reader_of(call).for_account(account)
+            status = await reader.account_status(omit_settled=True, omit_positions=True)
             return _done_before(text, is_in_effect=status.limits.blocked == is_blocked)
         await client.set_limits(account, blocked=is_blocked)
     return {"text": text}

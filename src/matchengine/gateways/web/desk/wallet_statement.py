@@ -70,7 +70,7 @@ class WalletStatement:
     async def read(self, reader: ExchangeReader) -> dict[str, Any]:
         """The response of ``GET /wallet``.  A call that is cancelled leaves less to read for the next one."""
         async with self._reading:
-            wallet = await reader.wallet()
+            wallet = await reader.wallet(omit_positions=True)
             for place in self._places:
                 try:
                     await self._read_on(reader, place, wallet.sequence)

@@ -124,12 +124,13 @@ def _risk(position: FuturesPosition, mark: str) -> dict[str, Any]:
     }
 
 
-async def _wallet(futures: Futures, call: Call) -> WalletResponse:
-    return await futures.server.reader_of(call).wallet()
+async def _wallet(futures: Futures, call: Call, symbol: str = "") -> WalletResponse:
+    """With the positions and settings of one contract at least, or of all."""
+    return await futures.server.reader_of(call).wallet(symbol=symbol)
 
 
 async def _rights(futures: Futures, call: Call) -> dict[str, Any]:
-    limits = (await futures.server.reader_of(call).account_status(omit_settled=True)).limits
+    limits = (await futures.server.reader_of(call).account_status(omit_settled=True, omit_positions=True)).limits
     rights = {"canTrade": not limits.blocked, "canDeposit": True, "canWithdraw": True}
     return {"feeTier": 0, **rights, "multiAssetsMargin": False, "tradeGroupId": -1, "updateTime": 0}
 
@@ -170,7 +171,7 @@ async def account_v3(futures: Futures, call: Call) -> dict[str, Any]:
 
 async def balances(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The wallet, as a list of its assets."""
-    wallet = await _wallet(futures, call)
+    wallet = await futures.server.reader_of(call).wallet(omit_positions=True)
     asset = _asset(wallet)
     row = {"accountAlias": str(call.account), "balance": asset["walletBalance"]}
     return [row | {name: asset[name] for name in _OF_BALANCE}] if wallet.asset else []
@@ -179,7 +180,7 @@ async def balances(futures: Futures, call: Call) -> list[dict[str, Any]]:
 async def positions_v2(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The positions in one contract or in all, also the empty ones, with the account's settings."""
     symbol = await chosen_symbol(futures, call)
-    wallet, contracts = await asyncio.gather(_wallet(futures, call), futures.contracts(futures_name(symbol)))
+    wallet, contracts = await asyncio.gather(_wallet(futures, call, symbol), futures.contracts(futures_name(symbol)))
     marks = {contract.instrument.symbol: contract.mark_price for contract in contracts}
     return [
         {
@@ -196,7 +197,7 @@ async def positions_v2(futures: Futures, call: Call) -> list[dict[str, Any]]:
 async def positions_v3(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The positions that have a quantity or open orders, in one contract or in all."""
     symbol = await chosen_symbol(futures, call)
-    wallet = await _wallet(futures, call)
+    wallet = await _wallet(futures, call, symbol)
     return [
         {
             **_risk(position, position.mark_price),
@@ -215,7 +216,8 @@ async def positions_v3(futures: Futures, call: Call) -> list[dict[str, Any]]:
 
 async def position_mode(futures: Futures, call: Call) -> dict[str, bool]:
     """Whether the account is in hedge mode."""
-    return {"dualSidePosition": (await _wallet(futures, call)).hedge_mode}
+    wallet = await futures.server.reader_of(call).wallet(omit_positions=True)
+    return {"dualSidePosition": wallet.hedge_mode}
 
 
 async def switched_off(futures: Futures, call: Call, name: str) -> dict[str, bool]:
@@ -241,7 +243,7 @@ async def symbol_settings(futures: Futures, call: Call) -> list[dict[str, Any]]:
             "leverage": settings.leverage,
             "maxNotionalValue": short(settings.max_notional),
         }
-        for settings in (await _wallet(futures, call)).settings
+        for settings in (await _wallet(futures, call, symbol)).settings
         if _is_served(settings.symbol, symbol)
     ]
 
@@ -276,7 +278,7 @@ async def brackets(futures: Futures, call: Call) -> list[dict[str, Any]]:
 async def commission(futures: Futures, call: Call) -> dict[str, str]:
     """The account's fee rates in a contract."""
     name = call.parameters.text("symbol")
-    own = await futures.server.reader_of(call).account_status(omit_settled=True)
+    own = await futures.server.reader_of(call).account_status(omit_settled=True, symbol=name + PERPETUAL)
     (contract,) = await futures.contracts(name)
     rates = fees_in(own, contract.instrument.symbol) or contract.terms
     return {

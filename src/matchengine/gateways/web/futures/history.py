@@ -8,11 +8,12 @@ from typing import Final
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.refusals import MAX_PERIOD_NS
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, in_time, period, skips_expired
 from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, next_after
-from matchengine.venue.client.packed_pages import page_rows
+from matchengine.venue.client.packed_pages import each_page_row
 from matchengine.venue.typed_records import ReportRow
 
 #: If the newest reports have too few rows, this many times as many are read.
@@ -47,28 +48,30 @@ async def read_history[T](
     if has_max_period and since and until is None:
         until = since + MAX_PERIOD_NS + NS_IN_MS
 
-    def rows_in(reports: list[ReportRow], oldest_ns: int = 0) -> list[T]:
+    async def rows_in(reports: list[ReportRow], oldest_ns: int = 0) -> list[T]:
         own = (each for each in reports if each.futures is not None and each.exchange_time >= oldest_ns)
-        return [row for report in own for row in rows_of(report)]
+        return await made_gradually(row for report in own for row in rows_of(report))
 
     async def newest() -> list[T]:
         oldest_ns = (until or clock.now_ms() * NS_IN_MS) - MAX_PERIOD_NS if futures.server.as_binance else 0
         size = min(limit, MAX_PAGE_ROWS)
         while True:
-            reports = page_rows(await query(until=until, limit=size, newest=True, packed=True))
-            rows = rows_in(reports, oldest_ns)
+            newest_page = await query(until=until, limit=size, newest=True, packed=True)
+            reports = await made_gradually(each_page_row(newest_page))
+            rows = await rows_in(reports, oldest_ns)
             if len(reports) < size or len(rows) >= limit:
                 return rows[-limit:]
             if size == MAX_PAGE_ROWS:
                 # The newest reports come in one page only, so earlier rows have to be read from the beginning.
-                return [row async for page in _pages(query, since, until) for row in rows_in(page, oldest_ns)][-limit:]
+                pages = _pages(query, since, until)
+                return [row async for page in pages for row in await rows_in(page, oldest_ns)][-limit:]
             size = min(size * _GROWTH, MAX_PAGE_ROWS)
 
     async def oldest() -> list[T]:
         rows: list[T] = []
         async with aclosing(_pages(query, since, until)) as all_pages:
             async for page in all_pages:
-                rows += rows_in(page)
+                rows += await rows_in(page)
                 if len(rows) >= limit:
                     break
         return rows[:limit]
@@ -86,7 +89,7 @@ async def _pages(
     after = b""
     while True:
         page = await query(since=since, until=until, limit=MAX_ROWS, after=after, packed=True)
-        yield page_rows(page)
+        yield await made_gradually(each_page_row(page))
         if not page.more:
             return
         after = next_after(after, page)

@@ -20,7 +20,8 @@ from matchengine.gateways.web.server.numbers import fixed, milliseconds, short
 from matchengine.gateways.web.server.paging import MAX_ROWS, period
 from matchengine.gateways.web.server.strict import MarketFilters
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.futures_pb2 import Contract
+from matchengine.v1.futures_pb2 import Contract, FundingQuery, PastFunding
+from matchengine.venue.client.journal_queries import NEVER
 
 #: The date by which Binance says that a contract is never delivered.
 _NO_DELIVERY_MS: Final = 4_133_404_800_000
@@ -142,26 +143,38 @@ async def fundings(futures: Futures, call: Call) -> list[dict[str, Any]]:
     limit = parameters.limit(100, MAX_ROWS)
     since, until = period(parameters, futures.server.clock)
 
+    symbols = await market_methods.chosen_symbols(futures, call)
+    distant_pasts = futures.server.settings.distant_pasts
+    # The nodes do not know a distant past.
+    if distant_pasts.keys().isdisjoint(symbols):
+        from_time, to_time = (time and min(time, NEVER - 1) for time in (since, until))
+        query = FundingQuery(symbols=symbols, from_time=from_time, to_time=to_time, limit=limit, newest=since is None)
+        if (page := await futures.server.reader.past_fundings(query)) is not None:
+            return [*map(_funding_row, page.symbols, page.fundings, strict=True)]
+
     async def read(symbol: str) -> list[dict[str, Any]]:
-        name = futures_name(symbol)
-        (contract,) = await futures.contracts(name, with_fundings=True)
-        past = futures.server.settings.distant_pasts.get(symbol)
+        (contract,) = await futures.contracts(futures_name(symbol), with_fundings=True)
+        past = distant_pasts.get(symbol)
         known = past.fundings(contract) if past else contract.fundings
         return [
-            {
-                "symbol": name,
-                "fundingTime": milliseconds(each.time),
-                "fundingRate": fixed(each.funding_rate),
-                "markPrice": fixed(each.mark_price),
-                "rateType": "Regular",
-            }
+            _funding_row(symbol, each)
             for each in known
             if each.time >= (since or 0) and (until is None or each.time < until)
         ]
 
-    lists = await futures.server.read_each(await market_methods.chosen_symbols(futures, call), read)
+    lists = await futures.server.read_each(symbols, read)
     rows = sorted((row for rows in lists for row in rows), key=itemgetter("fundingTime"))
     return rows[-limit:] if since is None else rows[:limit]
+
+
+def _funding_row(symbol: str, funding: PastFunding) -> dict[str, Any]:
+    return {
+        "symbol": futures_name(symbol),
+        "fundingTime": milliseconds(funding.time),
+        "fundingRate": fixed(funding.funding_rate),
+        "markPrice": fixed(funding.mark_price),
+        "rateType": "Regular",
+    }
 
 
 async def funding_terms(futures: Futures, _call: Call) -> list[dict[str, Any]]:

@@ -13,10 +13,19 @@ from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER
 from matchengine.gateways.web.server.binance_ids import exchange_order_id
 from matchengine.gateways.web.server.call import Call
-from matchengine.gateways.web.server.paging import first_id, in_time, not_known, period, skips_expired
+from matchengine.gateways.web.server.long_lists import made_gradually
+from matchengine.gateways.web.server.paging import (
+    first_id,
+    in_time,
+    not_known,
+    past_orders_of_kind,
+    period,
+    skips_expired,
+)
+from matchengine.v1.journal_pb2 import ORDER_KIND_CONDITIONAL, ORDER_KIND_LIQUIDATION
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.order_checks import find_order
-from matchengine.venue.client.packed_pages import open_rows, page_rows
+from matchengine.venue.client.packed_pages import each_open_row, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow, ReportType, is_open
 
@@ -46,8 +55,8 @@ async def _book_order(futures: Futures, call: Call) -> ReportRow:
 async def _open_orders(futures: Futures, call: Call) -> list[ReportRow]:
     symbol = await chosen_symbol(futures, call)
     pages = [page async for page in futures.server.reader_of(call).order_pages(packed=True, symbol=symbol)]
-    of_futures = (order for page in pages for order in open_rows(page) if order.futures is not None)
-    return [order for order in of_futures if order.symbol.endswith(PERPETUAL)]
+    of_futures = (order for page in pages for order in each_open_row(page) if order.futures is not None)
+    return await made_gradually(order for order in of_futures if order.symbol.endswith(PERPETUAL))
 
 
 # --- orders in the book --------------------------------------------------------------------
@@ -68,7 +77,8 @@ async def open_order(futures: Futures, call: Call) -> dict[str, Any]:
 
 async def open_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The account's orders in one book or in all."""
-    return [answers.queried(order) for order in await _open_orders(futures, call) if not is_conditional(order)]
+    orders = await _open_orders(futures, call)
+    return await made_gradually(answers.queried(order) for order in orders if not is_conditional(order))
 
 
 async def all_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
@@ -83,14 +93,16 @@ async def all_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
     def rows_of(order: ReportRow) -> list[ReportRow]:
         return [order] if _is_of_book(order) and order.symbol.endswith(PERPETUAL) else []
 
-    return [*map(answers.past, await read_history(futures, call, query, rows_of, first=first, is_bounded=True))]
+    orders = await read_history(futures, call, query, rows_of, first=first, is_bounded=True)
+    return await made_gradually(map(answers.past, orders))
 
 
 async def liquidations(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The orders with which positions of the account were liquidated.  No position is ever deleveraged."""
     parameters = call.parameters
     wants_any = not parameters.has("autoCloseType") or parameters.choice("autoCloseType", _IS_LIQUIDATION)
-    query = partial(futures.server.reader_of(call).past_orders, symbol=await chosen_symbol(futures, call))
+    symbol = await chosen_symbol(futures, call)
+    query = partial(past_orders_of_kind, futures.server.reader_of(call), ORDER_KIND_LIQUIDATION, symbol=symbol)
 
     def rows_of(order: ReportRow) -> list[dict[str, Any]]:
         return [answers.past(order)] if wants_any and terms_of(order).liquidation else []
@@ -173,7 +185,7 @@ async def all_conditional_orders(futures: Futures, call: Call) -> list[dict[str,
     reader = futures.server.reader_of(call)
     first = first_id(call.parameters, "algoId")
     symbol = await chosen_symbol(futures, call, is_required=True)
-    query = partial(reader.past_orders, symbol=symbol, first_order_id=first)
+    query = partial(past_orders_of_kind, reader, ORDER_KIND_CONDITIONAL, symbol=symbol, first_order_id=first)
     orders = await read_history(
         futures, call, query, lambda it: [it] if is_conditional(it) else [], first=first, is_bounded=True
     )

@@ -18,6 +18,7 @@ from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.market.stand_ins import quoted_in_spot
 from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.api_errors import ApiError, not_listed
+from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.shared_feed import SharedFeeds
 from matchengine.v1 import exchange_pb2 as pb
@@ -211,10 +212,10 @@ class MarketData:
         """The last trade of a market, without a read while its followed book shows no change."""
         return await self.history.last_trade(symbol, await self.sequence_of(symbol))
 
-    async def statuses(self, symbols: Sequence[str]) -> list[pb.InstrumentStatusResponse]:
-        """The instrument, the phase and the rules of each market.  Requests share them, so change none."""
-        markets = await self.table.read(symbols, Wanted(status=True))
-        return await self.table.answers("status", markets, Market.status)
+    async def statuses(self, symbols: Sequence[str], *, with_median: bool = False) -> list[pb.InstrumentStatusResponse]:
+        """The instrument, the phase and the rules of each market."""
+        markets = await self.table.read(symbols, Wanted(status=True, median=with_median))
+        return await made_gradually(map(Market.status, markets))
 
 
 class Product(Protocol):

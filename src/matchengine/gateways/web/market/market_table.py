@@ -40,6 +40,8 @@ class Wanted(NamedTuple):
     book: bool = False
     contract: bool = False
     window_start_ms: int | None = None
+    #: The status has its median price.
+    median: bool = False
 
 
 class Market(msgspec.Struct, frozen=True, gc=False):
@@ -129,7 +131,7 @@ class MarketTable:
         if not response.HasField("markets"):
             sequences = dict(zip((each.symbol for each in response.instruments), response.sequences, strict=True))
             symbols = select(listing)
-            return await self._complete(symbols, wanted, pb.MarketRows(sequences=map(sequences.get, symbols)))
+            return await self._complete(symbols, wanted, pb.MarketRows(sequences=[sequences[each] for each in symbols]))
         if select(listing) != symbols:
             return await self.read(select(listing), wanted)
         first = await self._complete(symbols[:MAX_MARKETS], wanted, response.markets)
@@ -146,7 +148,8 @@ class MarketTable:
     async def _complete(self, symbols: Sequence[str], wanted: Wanted, rows: pb.MarketRows) -> list[Market]:
         """The markets of a response, with the rows that it lacks."""
         nothing = [b""] * len(symbols)
-        statuses = await self._column(symbols, rows.statuses, self._read_status) if wanted.status else nothing
+        read_status = partial(self._read_status, with_median=wanted.median)
+        statuses = await self._column(symbols, rows.statuses, read_status) if wanted.status else nothing
         books = await self._column(symbols, rows.books, self._read_book) if wanted.book else nothing
         contracts = await self._contracts(symbols, rows.contracts) if wanted.contract else nothing
         start_ms = wanted.window_start_ms
@@ -164,8 +167,8 @@ class MarketTable:
         found = iter(await self._server.read_each(lacking, read))
         return [row or next(found) for row in rows]
 
-    async def _read_status(self, symbol: str) -> bytes:
-        return _row_of(await self._server.reader.instrument_status(symbol))
+    async def _read_status(self, symbol: str, *, with_median: bool) -> bytes:
+        return _row_of(await self._server.reader.instrument_status(symbol, with_median=with_median))
 
     async def _read_book(self, symbol: str) -> bytes:
         return _row_of(await self._server.reader.depth(symbol, 1))
@@ -225,6 +228,7 @@ def _query(symbols: Sequence[str], wanted: Wanted) -> pb.MarketQuery:
     return pb.MarketQuery(
         symbols=symbols,
         with_statuses=wanted.status,
+        with_medians=wanted.median,
         with_books=wanted.book,
         with_contracts=wanted.contract,
         window_start=None if start_ms is None else start_ms * NS_IN_MS,

@@ -1,14 +1,16 @@
 """Which rows of a list a request asks for, by Binance's conventions, and the pages of the journal that have them."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Unpack
 
+from matchengine.errors import GapError
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, TIMEOUT, ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import GatewayClock
+from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.order_terms import Target
@@ -16,7 +18,10 @@ from matchengine.gateways.web.server.page_limits import is_page
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.gateways.web.server.server import Server
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
+from matchengine.venue.client.arguments import ReportArguments
 from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.reader import ExchangeReader
 
 DEFAULT_ROWS: Final = 500
 MAX_ROWS: Final = 1000
@@ -64,8 +69,21 @@ async def in_time() -> AsyncIterator[None]:
         raise ApiError(*TIMEOUT) from None
 
 
+async def past_orders_of_kind(reader: ExchangeReader, only: int, **query: Unpack[ReportArguments]) -> ReportPage:
+    """A page of packed orders, which may have ``only`` those of an ``OrderKind``.  It raises as if it had all."""
+    query["packed"] = True
+    try:
+        return await reader.past_orders(**query | ReportArguments(kind=only))
+    except GapError:
+        if query.get("since") is not None or query.get("first_order_id"):
+            raise
+    # Without a beginning, a list is an error only if no order of any kind is left.
+    await reader.past_orders(**query | ReportArguments(limit=1))
+    return ReportPage()
+
+
 async def read_rows[T](
-    server: Server, call: Call, query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], first: int
+    server: Server, call: Call, query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Iterable[T]], first: int
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
     query = partial(query, skip_expired=skips_expired(server, call))
@@ -80,7 +98,7 @@ async def read_rows[T](
         # A node may end a page early, and clients take a short list for the last one.
         while True:
             page = await query(since=since, until=until, limit=limit - len(rows), after=after, newest=is_newest)
-            rows += rows_of(page)
+            rows += await made_gradually(rows_of(page))
             if is_newest or not page.more or len(rows) >= limit:
                 return rows
             after = page.next

@@ -17,6 +17,7 @@ from matchengine.gateways.web.server.binance_sockets import SocketRules
 from matchengine.gateways.web.server.binance_weights import AddressWeights, Weight
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConnection, parse_request
+from matchengine.gateways.web.server.long_lists import encoded_gradually
 from matchengine.gateways.web.server.operations import ApiOperation, Part, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.server.outcome import STOPPED, failure_of, outcome_of
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
@@ -108,9 +109,11 @@ class RequestConnection[P: LimitedPart](WebConnection):
                 client = call.client
                 if method in self._operations:
                     trader = None if self._operations[method].method == "GET" else call.account
-                    if trader is None:
-                        self._reads.add(cast("asyncio.Task[Any]", asyncio.current_task()))
-                    return await self._operations[method].answer(self._product, call)
+                    answering = self._operations[method].answer(self._product, call)
+                    if trader is not None:
+                        return await answering
+                    self._reads.add(cast("asyncio.Task[Any]", asyncio.current_task()))
+                    return await encoded_gradually(await answering)
                 call.require_role()
                 with self._server.limiter.admitted(client, 1, is_signed=call.key is not None):
                     return await self._answer_own(method, call)

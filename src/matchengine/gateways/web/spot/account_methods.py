@@ -9,6 +9,7 @@ from typing import Any
 from matchengine.errors import GapError
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, ApiError, rejection, wrong
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.server.numbers import milliseconds
 from matchengine.gateways.web.server.order_terms import Target, target_of
 from matchengine.gateways.web.server.paging import (
@@ -32,7 +33,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.order_checks import find_order
 from matchengine.venue.client.order_tracker import client_id
-from matchengine.venue.client.packed_pages import open_rows, page_rows
+from matchengine.venue.client.packed_pages import each_open_row, each_page_row, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportType
 
@@ -95,10 +96,12 @@ async def open_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
     if symbol:
         await spot.market_data.listed(symbol)
     pages = [page async for page in reader.order_pages(packed=True, symbol=symbol)]
-    orders = [order for page in pages for order in open_rows(page) if order.futures is None]
+    orders = await made_gradually(order for page in pages for order in each_open_row(page) if order.futures is None)
     stop_prices = {order.order_id: order.stop_price for page in pages for order in page.orders}
     lists = await read_open_lists(reader, orders)
-    return [answers.queried(each, lists.get(each.order_id), stop_prices.get(each.order_id, "")) for each in orders]
+    return await made_gradually(
+        answers.queried(each, lists.get(each.order_id), stop_prices.get(each.order_id, "")) for each in orders
+    )
 
 
 @binance_form(forms.rows(forms.order))
@@ -114,10 +117,10 @@ async def all_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
             lists = await read_lists(reader, orders)
     else:
         query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
-        orders = await read_rows(spot.server, call, query, page_rows, first)
+        orders = await read_rows(spot.server, call, query, each_page_row, first)
         # Only the last one can be a stop whose list ends behind these rows.
         lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
-    return [answers.queried(order, lists.get(order.order_id)) for order in orders]
+    return await made_gradually(answers.queried(order, lists.get(order.order_id)) for order in orders)
 
 
 async def amendments(spot: Spot, call: Call) -> list[dict[str, Any]]:
@@ -147,17 +150,19 @@ async def own_trades(spot: Spot, call: Call) -> list[dict[str, Any]]:
     reader = spot.server.reader_of(call)
     order_id = parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
-    fills = await read_rows(spot.server, call, partial(query, packed=True), page_rows, first)
+    fills = await read_rows(spot.server, call, partial(query, packed=True), each_page_row, first)
     async with in_time():
         lists = await read_lists(reader, fills)
-    return [answers.own_trade(fill, lists.get(fill.order_id), spot.server.settings.quote) for fill in fills]
+    quote = spot.server.settings.quote
+    return await made_gradually(answers.own_trade(fill, lists.get(fill.order_id), quote) for fill in fills)
 
 
 async def commission(spot: Spot, call: Call) -> dict[str, Any]:
     """The account's fee rates in a market."""
     reader = spot.server.reader_of(call)
     symbol = await spot.market_data.listed(call.parameters.text("symbol"))
-    own, market = await asyncio.gather(reader.account_status(omit_settled=True), reader.instrument_status(symbol))
+    reads = reader.account_status(omit_settled=True, symbol=symbol), reader.instrument_status(symbol)
+    own, market = await asyncio.gather(*reads)
     return commissions.of_market(market, own)
 
 

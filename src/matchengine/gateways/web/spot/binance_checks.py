@@ -148,7 +148,8 @@ async def of_funds(spot: Spot, call: Call, order: pb.NewOrder, replaced: Target 
     async with _reading(spot, call) as reader:
         if await _is_easily_paid(spot, reader, order):
             return None
-        reads = _read_market(reader, order.symbol), reader.balances(), reader.account_status(omit_settled=True)
+        own_rates = reader.account_status(omit_settled=True, symbol=order.symbol)
+        reads = _read_market(reader, order.symbol), reader.balances(), own_rates
         market, held, account = await asyncio.gather(*reads)
         legs = await _open_legs(reader, replaced) if replaced else []
     if market is None:

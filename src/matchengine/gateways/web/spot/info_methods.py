@@ -7,6 +7,7 @@ from matchengine.gateways.web.market.market_methods import chosen_markets, list_
 from matchengine.gateways.web.market.market_table import Market, Wanted
 from matchengine.gateways.web.market.markets import ListedMarket, futures_name, is_spot, market_of, status_of
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.spot import commissions, filters
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade_modes
 from matchengine.gateways.web.spot.spot import Spot
@@ -97,9 +98,9 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
 
 async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
     """The account's fee rates in one market or in all."""
-    account = await spot.server.reader_of(call).account_status(omit_settled=True)
+    account = await spot.server.reader_of(call).account_status(omit_settled=True, symbol=call.parameters.peek("symbol"))
     found = await _markets(spot, call, Wanted(status=True))
-    statuses = await spot.market_data.table.answers("status", found, Market.status)
+    statuses = await made_gradually(map(Market.status, found))
     if call.parameters.has("symbol"):
         await spot.market_data.listed(call.parameters.text("symbol"))  # a stand-in has no fees as a pair
     return commissions.fee_rows([status for status in statuses if is_spot(status.instrument)], account)
@@ -108,7 +109,8 @@ async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
 async def order_rate(spot: Spot, call: Call) -> list[dict[str, Any]]:
     """The account's limits of orders, and what it has used of them at this gateway."""
     reader = spot.server.reader_of(call)
-    account, last_report = await asyncio.gather(reader.account_status(omit_settled=True), reader.last_report())
+    reads = reader.account_status(omit_settled=True, omit_positions=True), reader.last_report()
+    account, last_report = await asyncio.gather(*reads)
     await spot.unfilled.read_fills(reader, last_report)
     limit = account.limits.max_rate
     row = {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": limit}
@@ -120,5 +122,6 @@ async def own_filters(spot: Spot, call: Call) -> dict[str, Any]:
     """The filters of a market, with the limits of the account."""
     reader = spot.server.reader_of(call)
     symbol = await spot.market_data.listed(call.parameters.text("symbol"))
-    status, account = await asyncio.gather(reader.instrument_status(symbol), reader.account_status(omit_settled=True))
+    reads = reader.instrument_status(symbol), reader.account_status(omit_settled=True, symbol=symbol)
+    status, account = await asyncio.gather(*reads)
     return filters.of_account(market_of(status, spot.server.settings.quote), spot.strict, account)

@@ -20,6 +20,7 @@ from matchengine.gateways.web.server.paging import (
     first_id,
     in_time,
     not_known,
+    past_orders_of_kind,
     period,
     skips_expired,
 )
@@ -41,6 +42,7 @@ from matchengine.gateways.web.spot.order_lists import read_lists, read_open_list
 from matchengine.gateways.web.spot.order_methods import cancel_command, cancel_order, canceled, order_of, placed
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ORDER_KIND_SECOND_LEG
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.lost_outcomes import unreadable
@@ -246,7 +248,7 @@ async def open_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
 
 @binance_form(forms.rows(forms.with_list_id))
 async def all_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
-    """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
+    """The lists of the account from an id or a time on, or the latest."""
     if last_updates.selects_by_update(spot, call):
         async with in_time():
             return [*map(answers.order_list, await last_updates.LastUpdates(spot.server, call).lists())]
@@ -260,7 +262,8 @@ async def all_lists(spot: Spot, call: Call) -> list[dict[str, Any]]:
     has_beginning = bool(first) or since is not None
     # The second leg tells that there is a list.
     first_order_id = first + 1 if first else 0
-    past_orders = partial(reader.past_orders, skip_expired=skips_expired(spot.server, call))
+    skips = skips_expired(spot.server, call)
+    past_orders = partial(past_orders_of_kind, reader, ORDER_KIND_SECOND_LEG, skip_expired=skips)
     query = reader.pages(past_orders, first_order_id=first_order_id, since=since, until=until)
     async with in_time(), aclosing(query) as pages:
         orders = (order async for page in pages for order in page_rows(page))

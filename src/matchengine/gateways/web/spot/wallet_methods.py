@@ -28,7 +28,8 @@ _OTHER_STATES: Final = dict.fromkeys(("freeze", "withdrawing", "ipoable"), _NOTH
 
 async def _is_blocked(spot: Spot, call: Call) -> bool:
     """Whether the account's new orders are rejected.  The nodes refuse the read if the account is not granted."""
-    return (await spot.server.reader_of(call).account_status(omit_settled=True)).limits.blocked
+    status = await spot.server.reader_of(call).account_status(omit_settled=True, omit_positions=True)
+    return status.limits.blocked
 
 
 async def _has_futures(spot: Spot) -> bool:
@@ -38,7 +39,7 @@ async def _has_futures(spot: Spot) -> bool:
 
 async def key_rights(spot: Spot, call: Call) -> dict[str, Any]:
     """What the key may do.  The key file does not record when it was made."""
-    status = await spot.server.reader_of(call).account_status(omit_settled=True)
+    status = await spot.server.reader_of(call).account_status(omit_settled=True, omit_positions=True)
     may_trade = not status.limits.blocked
     has_futures = await _has_futures(spot)
     rights = {
@@ -97,8 +98,11 @@ async def coins(spot: Spot, call: Call) -> list[dict[str, Any]]:
 async def asset_details(spot: Spot, call: Call) -> dict[str, Any]:
     """The terms of deposits and withdrawals of one asset or of all."""
     asset = call.parameters.optional("asset")
-    balances, _ = await _wallet(spot, call)
     terms = {"minWithdrawAmount": _NOTHING, "withdrawFee": 0, "depositStatus": False, "withdrawStatus": False}
+    if asset and asset in (await spot.market_data.table.read_listing()).traded_assets:
+        await spot.server.require_grant(call)
+        return {asset: terms}
+    balances, _ = await _wallet(spot, call)
     return {name: terms for name in balances if asset in ("", name)}
 
 
