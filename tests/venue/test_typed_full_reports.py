@@ -1,6 +1,6 @@
 """Full reports as rows and messages, with exact decimals."""
 
-from decimal import Decimal, localcontext
+from decimal import ROUND_HALF_EVEN, Decimal, localcontext
 
 import pytest
 from hypothesis import example, given
@@ -87,7 +87,7 @@ def test_records_are_unpacked_as_they_were_packed_and_not_in_part():
 @example(3, 2**11, 0)
 def test_an_average_is_rounded_half_to_even(notional, lots, decimals):
     text = format_avg_px(Instrument(1, "X", decimals, 0, 1, 1), notional, lots)
-    with localcontext(prec=200):
+    with localcontext(prec=200, rounding=ROUND_HALF_EVEN):
         assert Decimal(text) == round(Decimal(notional).scaleb(-decimals) / lots, max(10, decimals + 2))
     fraction = text.partition(".")[2]
     assert len(fraction) == max(decimals, len(fraction.rstrip("0")))
