@@ -1,5 +1,6 @@
 """This web gateway with the node of the previous release, and its gateway with this node at the newest level."""
 
+import asyncio
 from contextlib import asynccontextmanager
 
 import pytest
@@ -40,6 +41,28 @@ async def test_a_bot_gets_the_same_answers_before_a_released_node(released, tmp_
         expected = await bot_day(trader)
     async with market(tmp_path, released) as deployment, gateway(deployment, COMMAND) as trader:
         assert await bot_day(trader, tls=deployment.operator_tls) == expected
+
+
+@pytest.mark.parametrize("is_node_released", [True, False])
+async def test_both_gateways_have_the_same_rows_of_all_markets(released, tmp_path, is_node_released):
+    async def rows_at(trader):
+        paths = [f"/api/v3/ticker/{name}" for name in ("24hr", "price", "bookTicker")]
+        found = [await asyncio.to_thread(trader.get, path) for path in (*paths, "/api/v3/exchangeInfo")]
+        rows = [*found[0], *found[1], *found[2], *found[3]["symbols"]]
+        return [{name: value for name, value in row.items() if not name.endswith("Time")} for row in rows]
+
+    async with (
+        market(tmp_path, released if is_node_released else COMMAND) as deployment,
+        gateway(deployment, released) as old,
+        gateway(deployment, COMMAND) as new,
+    ):
+        async with deployment.operator() as operator:
+            await operator.add_instrument("QUIET", "1", "1")
+        for side, price, quantity in ("BUY", 90, 5), ("SELL", 90, 2), ("SELL", 95, 4), ("BUY", 95, 1):
+            order = BID | {"side": side, "price": price, "quantity": quantity}
+            assert code_of(await sign(new, "POST order", **order)()) is None
+            assert await rows_at(new) == await rows_at(old)
+        assert (await rows_at(new))[0]["count"] == 2
 
 
 async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once(released, tmp_path):

@@ -2,7 +2,7 @@
 
 import pytest
 from exchange_tools import BUY, SELL, batch, instrument_batch, new
-from histories import PATH, SECOND, extend, search
+from histories import PATH, SECOND, extend, search, written
 
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_TIME, TRADE
@@ -14,6 +14,7 @@ from matchengine.venue.journal import trade_queries
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.pages import Paging, TradeQuery
 from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal.trade_sums import SumSearches
 
 AGE = 80 * SECOND
 START = 1000 * SECOND
@@ -74,3 +75,13 @@ def test_a_gap_with_the_repair_in_it_is_lacking_at_the_right_times():
     journal.stand_at(120, batches[119].time)
     extend(journal, batches, 120, END)
     assert trades(journal, 110, 111) == ([], START + 120 * SECOND + 1)
+
+
+@pytest.mark.parametrize("segment_end", [WRONG - 5, REPAIR - 1])
+def test_a_sum_of_trades_tells_that_their_times_are_out_of_order(segment_end):
+    journal = written(SimulatedFileSystem(), history(30 * SECOND), [segment_end, END])
+
+    def is_in_order(first):
+        return search(journal, SumSearches().search, [1], START + first * SECOND, END)[1].is_in_order
+
+    assert [is_in_order(1), is_in_order(REPAIR + 5), is_in_order(REPAIR + 31)] == [False, False, True]

@@ -38,7 +38,6 @@ from matchengine.gateways.web.server.call import ENDS_ON_CLOSE_HEADER, Call
 from matchengine.gateways.web.server.connection import WebConnection
 from matchengine.gateways.web.server.connection_limits import HttpConnection
 from matchengine.gateways.web.server.lacking import OTHER_PRODUCTS, ROUTES, lacking
-from matchengine.gateways.web.server.long_lists import encoded_gradually
 from matchengine.gateways.web.server.operations import (
     ApiOperation,
     Part,
@@ -208,7 +207,7 @@ async def _operate[P: Part](
                 call = public_call(client, values)
             result = await operation.answer(part, call)
         if operation.method == "GET":
-            result = await encoded_gradually(result)
+            result = await server.lists.encoded(result)
     except Exception as error:  # noqa: BLE001 - every request gets a response
         status, failure = failure_of(error)
         outcome = outcome_of(status, failure["code"])

@@ -21,7 +21,6 @@ from matchengine.gateways.web.market.market_table import Market, Selection, Want
 from matchengine.gateways.web.server.api_errors import ApiError, invalid, missing, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
-from matchengine.gateways.web.server.long_lists import made_gradually
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.paging import (
@@ -164,7 +163,7 @@ async def trades(product: Product, call: Call, *, are_aggregates: bool = False) 
         found = await read_rows(product.server, call, query, lambda page: page.trades, first)
     else:
         found = await _last_trades(product, call, symbol)
-    return await made_gradually(map(answers.aggregate_row if are_aggregates else answers.trade_row, found))
+    return await product.server.lists.made(map(answers.aggregate_row if are_aggregates else answers.trade_row, found))
 
 
 async def _last_trades(product: Product, call: Call, symbol: str) -> Sequence[pb.Trade]:
@@ -248,7 +247,7 @@ async def day(product: Product, call: Call, omitted: Container[str] = ()) -> Any
     wanted = Wanted(book="b" in letters, window_start_ms=tickers.start_of_day(clock.now_ms()))
     rows = await market_data.table.answers(("day", letters), await chosen_markets(product, call, wanted), row_of)
     now = {"closeTime": clock.now_ms()}
-    return await made_gradually(row | now for row in rows)
+    return await product.server.lists.made(row | now for row in rows)
 
 
 def _letters(parameters: Parameters, full: str) -> str:

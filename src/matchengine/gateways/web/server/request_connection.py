@@ -17,7 +17,6 @@ from matchengine.gateways.web.server.binance_sockets import SocketRules
 from matchengine.gateways.web.server.binance_weights import AddressWeights, Weight
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConnection, parse_request
-from matchengine.gateways.web.server.long_lists import encoded_gradually
 from matchengine.gateways.web.server.operations import ApiOperation, Part, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.server.outcome import STOPPED, failure_of, outcome_of
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
@@ -113,7 +112,7 @@ class RequestConnection[P: LimitedPart](WebConnection):
                     if trader is not None:
                         return await answering
                     self._reads.add(cast("asyncio.Task[Any]", asyncio.current_task()))
-                    return await encoded_gradually(await answering)
+                    return await self._server.lists.encoded(await answering)
                 call.require_role()
                 with self._server.limiter.admitted(client, 1, is_signed=call.key is not None):
                     return await self._answer_own(method, call)
