@@ -17,7 +17,7 @@ from matchengine.exchange.types import Phase, Rule
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.pauses import EventLoopTurns
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.gateway_reader import MAX_MARKETS
+from matchengine.venue.market_queries import MAX_MARKETS
 from matchengine.venue.server.contract_views import contract_mark, wire_contract
 from matchengine.venue.server.depth_views import add_levels, last_price_of
 from matchengine.venue.server.instrument_status import status_mark, status_of, wire_median

@@ -22,7 +22,7 @@ from matchengine.gateways.web.server.server import Server
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import Contract
 from matchengine.v1.journal_pb2 import Candle, TradeWindow
-from matchengine.venue.client.gateway_reader import MAX_MARKETS
+from matchengine.venue.market_queries import MAX_MARKETS
 
 #: After making so many answers, the gateway serves other requests.
 _ANSWERS_PER_TURN: Final = 16
