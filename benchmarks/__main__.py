@@ -38,6 +38,7 @@ from benchmarks import (
     single_orders,
     snapshot_waits,
     stores,
+    wide_reads,
     word_tracker,
 )
 from benchmarks.cluster import Plan
@@ -63,6 +64,7 @@ GROUPS = {
         "failover": recovery.failover,
         "book": recovery.large_book,
         "markets": markets.new_and_old,
+        "reads": wide_reads.wide_reads,
         "backtest": backtest.wakes,
         "futures": futures.beside_spot,
     },
@@ -103,6 +105,7 @@ _WITHOUT_FLOW = (
     "polling",
     "backtest",
     "markets",
+    "reads",
     "callers",
     "pauses",
     "distance",
@@ -243,7 +246,7 @@ def main(arguments: list[str]) -> None:
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
         sizes |= {"burst_s": 0.3, "scanned_prices": 1000, "redeemed_markets": 50, "holders": 2000}
-        sizes |= {"recorded_rows": 5000}
+        sizes |= {"recorded_rows": 5000, "traded_markets": 20}
         plan = Plan(
             generated_flow(10_000), options.beside, positions=100, listed_markets=20, delisted_markets=40, **sizes
         )

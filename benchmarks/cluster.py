@@ -50,6 +50,7 @@ class Plan:
     positions: int = 10_000
     listed_markets: int = 10_000
     delisted_markets: int = 40_000
+    traded_markets: int = 1000
     redeemed_markets: int = 10_000
     holders: int = 100_000
     burst_s: float = 20.0

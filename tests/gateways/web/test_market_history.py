@@ -16,7 +16,6 @@ from matchengine.gateways.web.market.market_history import MarketHistory
 from matchengine.gateways.web.market.market_methods import average_price, candles, day
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import MovableClock
-from matchengine.gateways.web.server.long_lists import LongLists
 from matchengine.gateways.web.server.numbers import fixed
 from matchengine.gateways.web.server.parameters import Parameters
 from tiers import ci
@@ -54,7 +53,6 @@ class MarketData:
 class Server:
     def __init__(self, clock):
         self.clock = clock
-        self.lists = LongLists()
 
     async def read_each(self, symbols, read):
         return [await read(symbol) for symbol in symbols]

@@ -9,7 +9,6 @@ import pytest
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.call import Call
-from matchengine.gateways.web.server.long_lists import LongLists
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.gateways.web.spot import order_list_methods
 from matchengine.gateways.web.spot.account_methods import own_trades
@@ -33,7 +32,6 @@ class Gateway:
     as_binance = False
 
     def __init__(self, *answers):
-        self.lists = LongLists()
         self.server = self.market_data = self.orders = self
         self.steps = []
         self.withheld = []

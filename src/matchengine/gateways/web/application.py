@@ -38,6 +38,7 @@ from matchengine.gateways.web.server.call import ENDS_ON_CLOSE_HEADER, Call
 from matchengine.gateways.web.server.connection import WebConnection
 from matchengine.gateways.web.server.connection_limits import HttpConnection
 from matchengine.gateways.web.server.lacking import OTHER_PRODUCTS, ROUTES, lacking
+from matchengine.gateways.web.server.long_lists import with_encoded_lists
 from matchengine.gateways.web.server.operations import (
     ApiOperation,
     Part,
@@ -207,7 +208,7 @@ async def _operate[P: Part](
                 call = public_call(client, values)
             result = await operation.answer(part, call)
         if operation.method == "GET":
-            result = await server.lists.encoded(result)
+            result = await with_encoded_lists(result)
     except Exception as error:  # noqa: BLE001 - every request gets a response
         status, failure = failure_of(error)
         outcome = outcome_of(status, failure["code"])

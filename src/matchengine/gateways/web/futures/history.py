@@ -8,6 +8,7 @@ from typing import Final
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.refusals import MAX_PERIOD_NS
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS, MAX_ROWS, in_time, period, skips_expired
 from matchengine.v1.journal_pb2 import ReportPage
@@ -49,26 +50,26 @@ async def read_history[T](
 
     async def rows_in(reports: list[ReportRow], oldest_ns: int = 0) -> list[T]:
         own = (each for each in reports if each.futures is not None and each.exchange_time >= oldest_ns)
-        return await futures.server.lists.made(row for report in own for row in rows_of(report))
+        return await list_in_parts(row for report in own for row in rows_of(report))
 
     async def newest() -> list[T]:
         oldest_ns = (until or clock.now_ms() * NS_IN_MS) - MAX_PERIOD_NS if futures.server.as_binance else 0
         size = min(limit, MAX_PAGE_ROWS)
         while True:
             newest_page = await query(until=until, limit=size, newest=True, packed=True)
-            reports = await futures.server.lists.made(each_page_row(newest_page))
+            reports = await list_in_parts(each_page_row(newest_page))
             rows = await rows_in(reports, oldest_ns)
             if len(reports) < size or len(rows) >= limit:
                 return rows[-limit:]
             if size == MAX_PAGE_ROWS:
                 # The newest reports come in one page only, so earlier rows have to be read from the beginning.
-                pages = _pages(futures, query, since, until)
+                pages = _pages(query, since, until)
                 return [row async for page in pages for row in await rows_in(page, oldest_ns)][-limit:]
             size = min(size * _GROWTH, MAX_PAGE_ROWS)
 
     async def oldest() -> list[T]:
         rows: list[T] = []
-        async with aclosing(_pages(futures, query, since, until)) as all_pages:
+        async with aclosing(_pages(query, since, until)) as all_pages:
             async for page in all_pages:
                 rows += await rows_in(page)
                 if len(rows) >= limit:
@@ -82,13 +83,13 @@ async def read_history[T](
 
 
 async def _pages(
-    futures: Futures, query: Callable[..., Awaitable[ReportPage]], since: int | None, until: int | None
+    query: Callable[..., Awaitable[ReportPage]], since: int | None, until: int | None
 ) -> AsyncGenerator[list[ReportRow]]:
     """All reports of a query, page by page, the oldest first."""
     after = b""
     while True:
         page = await query(since=since, until=until, limit=MAX_ROWS, after=after, packed=True)
-        yield await futures.server.lists.made(each_page_row(page))
+        yield await list_in_parts(each_page_row(page))
         if not page.more:
             return
         after = next_after(after, page)

@@ -13,6 +13,7 @@ from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER
 from matchengine.gateways.web.server.binance_ids import exchange_order_id
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.paging import (
     first_id,
     in_time,
@@ -55,7 +56,7 @@ async def _open_orders(futures: Futures, call: Call) -> list[ReportRow]:
     symbol = await chosen_symbol(futures, call)
     pages = [page async for page in futures.server.reader_of(call).order_pages(packed=True, symbol=symbol)]
     of_futures = (order for page in pages for order in each_open_row(page) if order.futures is not None)
-    return await futures.server.lists.made(order for order in of_futures if order.symbol.endswith(PERPETUAL))
+    return await list_in_parts(order for order in of_futures if order.symbol.endswith(PERPETUAL))
 
 
 # --- orders in the book --------------------------------------------------------------------
@@ -77,7 +78,7 @@ async def open_order(futures: Futures, call: Call) -> dict[str, Any]:
 async def open_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
     """The account's orders in one book or in all."""
     orders = await _open_orders(futures, call)
-    return await futures.server.lists.made(answers.queried(order) for order in orders if not is_conditional(order))
+    return await list_in_parts(answers.queried(order) for order in orders if not is_conditional(order))
 
 
 async def all_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
@@ -93,7 +94,7 @@ async def all_orders(futures: Futures, call: Call) -> list[dict[str, Any]]:
         return [order] if _is_of_book(order) and order.symbol.endswith(PERPETUAL) else []
 
     orders = await read_history(futures, call, query, rows_of, first=first, is_bounded=True)
-    return await futures.server.lists.made(map(answers.past, orders))
+    return await list_in_parts(map(answers.past, orders))
 
 
 async def liquidations(futures: Futures, call: Call) -> list[dict[str, Any]]:

@@ -18,6 +18,7 @@ from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.market.stand_ins import quoted_in_spot
 from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.api_errors import ApiError, not_listed
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.shared_feed import SharedFeeds
 from matchengine.v1 import exchange_pb2 as pb
@@ -214,7 +215,7 @@ class MarketData:
     async def statuses(self, symbols: Sequence[str], *, with_median: bool = False) -> list[pb.InstrumentStatusResponse]:
         """The instrument, the phase and the rules of each market."""
         markets = await self.table.read(symbols, Wanted(status=True, median=with_median))
-        return await self.server.lists.made(map(Market.status, markets))
+        return await list_in_parts(map(Market.status, markets))
 
 
 class Product(Protocol):

@@ -21,6 +21,7 @@ from matchengine.gateways.web.market.market_table import Market, Selection, Want
 from matchengine.gateways.web.server.api_errors import ApiError, invalid, missing, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.paging import (
@@ -163,7 +164,7 @@ async def trades(product: Product, call: Call, *, are_aggregates: bool = False) 
         found = await read_rows(product.server, call, query, lambda page: page.trades, first)
     else:
         found = await _last_trades(product, call, symbol)
-    return await product.server.lists.made(map(answers.aggregate_row if are_aggregates else answers.trade_row, found))
+    return await list_in_parts(map(answers.aggregate_row if are_aggregates else answers.trade_row, found))
 
 
 async def _last_trades(product: Product, call: Call, symbol: str) -> Sequence[pb.Trade]:
@@ -247,7 +248,7 @@ async def day(product: Product, call: Call, omitted: Container[str] = ()) -> Any
     wanted = Wanted(book="b" in letters, window_start_ms=tickers.start_of_day(clock.now_ms()))
     rows = await market_data.table.answers(("day", letters), await chosen_markets(product, call, wanted), row_of)
     now = {"closeTime": clock.now_ms()}
-    return await product.server.lists.made(row | now for row in rows)
+    return await list_in_parts(row | now for row in rows)
 
 
 def _letters(parameters: Parameters, full: str) -> str:

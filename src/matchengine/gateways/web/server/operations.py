@@ -93,10 +93,9 @@ class ApiOperation[P: Part]:
                 return await self._read(part, call)
             # Without a signature, anybody who knows the API key could take the account's turns.
             is_signed_by_account = self.is_signed and not self.is_for_operators
-            with server.lists.giving_way():
-                if server.settings.strict and is_signed_by_account:
-                    return await self._change_in_turn(part, call)
-                return await self.handle(part, call)
+            if server.settings.strict and is_signed_by_account:
+                return await self._change_in_turn(part, call)
+            return await self.handle(part, call)
 
     async def _read(self, part: P, call: Call) -> Any:
         if self.weight >= LIST_WEIGHT:

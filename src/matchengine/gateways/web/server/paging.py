@@ -10,6 +10,7 @@ from matchengine.errors import GapError
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, TIMEOUT, ApiError
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.clocks import GatewayClock
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.order_terms import Target
@@ -97,7 +98,7 @@ async def read_rows[T](
         # A node may end a page early, and clients take a short list for the last one.
         while True:
             page = await query(since=since, until=until, limit=limit - len(rows), after=after, newest=is_newest)
-            rows += await server.lists.made(rows_of(page))
+            rows += await list_in_parts(rows_of(page))
             if is_newest or not page.more or len(rows) >= limit:
                 return rows
             after = page.next

@@ -17,6 +17,7 @@ from matchengine.gateways.web.server.binance_sockets import SocketRules
 from matchengine.gateways.web.server.binance_weights import AddressWeights, Weight
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConnection, parse_request
+from matchengine.gateways.web.server.long_lists import with_encoded_lists
 from matchengine.gateways.web.server.operations import ApiOperation, Part, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.server.outcome import STOPPED, failure_of, outcome_of
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
@@ -112,7 +113,7 @@ class RequestConnection[P: LimitedPart](WebConnection):
                     if trader is not None:
                         return await answering
                     self._reads.add(cast("asyncio.Task[Any]", asyncio.current_task()))
-                    return await self._server.lists.encoded(await answering)
+                    return await with_encoded_lists(await answering)
                 call.require_role()
                 with self._server.limiter.admitted(client, 1, is_signed=call.key is not None):
                     return await self._answer_own(method, call)

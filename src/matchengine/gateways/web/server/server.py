@@ -20,7 +20,6 @@ from matchengine.gateways.web.server.connection import Backlog, WebConnection
 from matchengine.gateways.web.server.distant_past import DistantPast
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
-from matchengine.gateways.web.server.long_lists import LongLists
 from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.page_limits import PageRequests, is_page
 from matchengine.gateways.web.server.strict import StrictRules
@@ -92,7 +91,6 @@ class Server:
         self.reader_for = lru_cache(MAX_ACCOUNTS)(self.accounts_reader.for_account)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
         self.backlog = Backlog()
-        self.lists = LongLists()
         self.requests = RequestCounts()
         self.sockets: set[WebConnection] = set()
         #: It gets connections only with ``as_binance``.

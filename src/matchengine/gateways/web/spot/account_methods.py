@@ -9,6 +9,7 @@ from typing import Any
 from matchengine.errors import GapError
 from matchengine.gateways.web.server.api_errors import NO_SUCH_ORDER, ApiError, rejection, wrong
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.server.numbers import milliseconds
 from matchengine.gateways.web.server.order_terms import Target, target_of
 from matchengine.gateways.web.server.paging import (
@@ -95,12 +96,10 @@ async def open_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
     if symbol:
         await spot.market_data.listed(symbol)
     pages = [page async for page in reader.order_pages(packed=True, symbol=symbol)]
-    orders = await spot.server.lists.made(
-        order for page in pages for order in each_open_row(page) if order.futures is None
-    )
+    orders = await list_in_parts(order for page in pages for order in each_open_row(page) if order.futures is None)
     stop_prices = {order.order_id: order.stop_price for page in pages for order in page.orders}
     lists = await read_open_lists(reader, orders)
-    return await spot.server.lists.made(
+    return await list_in_parts(
         answers.queried(each, lists.get(each.order_id), stop_prices.get(each.order_id, "")) for each in orders
     )
 
@@ -121,7 +120,7 @@ async def all_orders(spot: Spot, call: Call) -> list[dict[str, Any]]:
         orders = await read_rows(spot.server, call, query, each_page_row, first)
         # Only the last one can be a stop whose list ends behind these rows.
         lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
-    return await spot.server.lists.made(answers.queried(order, lists.get(order.order_id)) for order in orders)
+    return await list_in_parts(answers.queried(order, lists.get(order.order_id)) for order in orders)
 
 
 async def amendments(spot: Spot, call: Call) -> list[dict[str, Any]]:
@@ -155,7 +154,7 @@ async def own_trades(spot: Spot, call: Call) -> list[dict[str, Any]]:
     async with in_time():
         lists = await read_lists(reader, fills)
     quote = spot.server.settings.quote
-    return await spot.server.lists.made(answers.own_trade(fill, lists.get(fill.order_id), quote) for fill in fills)
+    return await list_in_parts(answers.own_trade(fill, lists.get(fill.order_id), quote) for fill in fills)
 
 
 async def commission(spot: Spot, call: Call) -> dict[str, Any]:

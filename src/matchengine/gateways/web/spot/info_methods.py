@@ -7,6 +7,7 @@ from matchengine.gateways.web.market.market_methods import chosen_markets, list_
 from matchengine.gateways.web.market.market_table import Market, Wanted
 from matchengine.gateways.web.market.markets import ListedMarket, futures_name, is_spot, market_of, status_of
 from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.long_lists import list_in_parts
 from matchengine.gateways.web.spot import commissions, filters
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade_modes
 from matchengine.gateways.web.spot.spot import Spot
@@ -99,7 +100,7 @@ async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
     """The account's fee rates in one market or in all."""
     account = await spot.server.reader_of(call).account_status(omit_settled=True, symbol=call.parameters.peek("symbol"))
     found = await _markets(spot, call, Wanted(status=True))
-    statuses = await spot.server.lists.made(map(Market.status, found))
+    statuses = await list_in_parts(map(Market.status, found))
     if call.parameters.has("symbol"):
         await spot.market_data.listed(call.parameters.text("symbol"))  # a stand-in has no fees as a pair
     return commissions.fee_rows([status for status in statuses if is_spot(status.instrument)], account)
