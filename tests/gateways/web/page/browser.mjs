@@ -109,6 +109,9 @@ Object.assign(globalThis, {
   ResizeObserver: class {
     observe() {}
   },
+  MutationObserver: class {
+    observe() {}
+  },
   FormData: class {
     constructor({ elements }) {
       return Object.entries(elements).map(([name, { value }]) => [name, value]);

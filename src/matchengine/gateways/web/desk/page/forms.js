@@ -3,23 +3,10 @@
 import { RequestError } from "./api.js";
 import { byId } from "./dom.js";
 import { readingsOf } from "./figures.js";
+import { notify } from "./notices.js";
+import { holdBack, isUnanswered, once } from "./once.js";
 
-const NOTICE_MS = 8000;
 export const REPEATING = "No answer yet. Asking again; it takes effect once at most …";
-
-let noticeTimer;
-
-/** Show a sentence at the foot of the window: a failure until it is dismissed, anything else for a while. */
-export function notify(text, isFailure = false) {
-  clearTimeout(noticeTimer);
-  byId("notice-text").textContent = text;
-  byId("notice").className = isFailure ? "failure" : "";
-  if (!text) dismiss();
-  else if (!isFailure) noticeTimer = setTimeout(dismiss, NOTICE_MS);
-}
-
-/** Only from the eye: a screen reader would not tell of a notice in an element that appears with it. */
-export const dismiss = () => (byId("notice").className = "hidden");
 
 /** The outcome of a change is not known; the message says how to find out. */
 export class UnknownOutcome extends Error {}
@@ -45,17 +32,19 @@ export class Form {
   constructor(id, failed, send) {
     this.form = byId(id);
     this.fields = this.form.elements;
+    const submit = async () => {
+      this.tell("Sending …");
+      return attempt((tell) => send(this.values(), tell), failed, (...told) => this.tell(...told));
+    };
     this.form.onsubmit = async (event) => {
       event.preventDefault();
-      // While the cluster elects a leader, an answer takes seconds.  Another click must not be another request.
-      if (this.isSending) return;
-      this.isSending = true;
-      this.tell("Sending …");
-      const action = (tell) => send(this.values(), tell);
-      if (await attempt(action, failed, (...told) => this.tell(...told)).finally(() => (this.isSending = false))) {
-        this.onDone?.();
-      }
+      if (await once(this.form, event.submitter?.textContent, submit)) this.onDone?.();
     };
+  }
+
+  /** While the cluster elects a leader, an answer takes seconds. */
+  get isSending() {
+    return isUnanswered(this.form);
   }
 
   /** The fields that are filled in, with numbers as the gateway takes them; RequestError if a number is unclear. */
@@ -93,7 +82,8 @@ export class Dialog extends Form {
   /** Begin with these values in the fields and outputs. */
   open(values = {}) {
     // The answer that is still to come would be taken for that to the new values.
-    if (!this.isSending) {
+    if (this.isSending) holdBack(this.dialog.ariaLabel);
+    else {
       this.form.reset();
       this.tell("");
       for (const [name, value] of Object.entries(values)) this.fields[name].value = value;

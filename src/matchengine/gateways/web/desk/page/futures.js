@@ -3,9 +3,10 @@
 import { RequestError, Socket } from "./api.js";
 import { byId, setText } from "./dom.js";
 import { inCents, profitOf, trimmed } from "./figures.js";
-import { Dialog, notify } from "./forms.js";
+import { Dialog } from "./forms.js";
 import { Source } from "./freshness.js";
 import { Liquidations } from "./liquidations.js";
+import { notify } from "./notices.js";
 import { Poll } from "./poll.js";
 import { Positions } from "./positions.js";
 import { FUTURES, isContract } from "./products.js";
@@ -67,7 +68,7 @@ export class FuturesAccount {
   take({ id, error, data }) {
     if (error) return this.events.restart(new RequestError(error));
     if (data?.e === "listenKeyExpired") return this.events.restart();
-    if (data?.e === "MARGIN_CALL") notify(`Margin call: ${data.p[0].s} is close to liquidation.`, true);
+    if (data?.e === "MARGIN_CALL") notify(`Margin call: ${data.p[0].s} is close to liquidation.`, true, "margin call");
     if (data) this.trader.lists.take(data, FUTURES);
     // No event has the rate of a trailing stop.
     if (data?.o?.o === "TRAILING_STOP_MARKET") this.trader.lists.poll.soon();

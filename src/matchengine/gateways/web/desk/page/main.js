@@ -3,10 +3,11 @@
 import { get } from "./api.js";
 import { showNodesToOperator, watchCluster } from "./cluster.js";
 import { byId, setMarketTime, setOptions, setText } from "./dom.js";
-import { dismiss } from "./forms.js";
 import { Source, tell } from "./freshness.js";
 import { offerLogin } from "./login.js";
 import { Market, showTerms } from "./market.js";
+import { dismiss } from "./notices.js";
+import { guardButtons } from "./once.js";
 import { Operator } from "./operator.js";
 import { Poll } from "./poll.js";
 import { apiSymbolOf, isContract } from "./products.js";
@@ -90,6 +91,7 @@ byId("dismiss").onclick = dismiss;
 document.addEventListener("keydown", press);
 addEventListener("hashchange", show);
 
+guardButtons();
 offerThemes(() => [market.chart, market.book].forEach((part) => part.draw()));
 watchCluster();
 const listing = new Poll(readMarkets, MARKETS_MS, new Source("markets-panel"));

@@ -2,6 +2,10 @@
 // keeps the focus.
 
 import { byId, element, row } from "./dom.js";
+import { once } from "./once.js";
+
+/** The state of a button is no reason to replace it. */
+const isSame = (cell, old) => (cell.className === "actions" ? cell.textContent === old.textContent : cell.isEqualNode(old));
 
 export class Table {
   /**
@@ -22,12 +26,9 @@ export class Table {
     byId(id).replaceChildren(this.caption, element("thead", {}, element("tr", {}, ...heads)), this.body);
   }
 
-  async act(actions, button) {
-    // A second click is not a second request.
-    if (button.isBusy) return;
-    button.isBusy = true;
-    await actions[button.value](this.items[button.closest("tr").sectionRowIndex]);
-    button.isBusy = false;
+  act(actions, button) {
+    const item = this.items[button.closest("tr").sectionRowIndex];
+    once(button, button.ariaLabel, () => actions[button.value](item));
   }
 
   /** Show these items.  If there are none, their `why` may tell the reason. */
@@ -40,7 +41,7 @@ export class Table {
     items.forEach((item, place) => {
       const [old, line] = [body.rows[place], this.rowOf(item)];
       if (old?.dataset.key !== keys[place]) return body.insertBefore(line, old ?? null);
-      [...line.cells].forEach((cell, at) => cell.isEqualNode(old.cells[at]) || old.cells[at].replaceWith(cell));
+      [...line.cells].forEach((cell, at) => isSame(cell, old.cells[at]) || old.cells[at].replaceWith(cell));
     });
     while (body.rows.length > items.length) body.lastChild.remove();
   }

@@ -7,6 +7,7 @@ import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Source } from "./freshness.js";
 import { FuturesAccount } from "./futures.js";
 import { Lists } from "./lists.js";
+import { once } from "./once.js";
 import { Poll } from "./poll.js";
 import { SPOT, apiSymbolOf, isContract, productOf } from "./products.js";
 import { Table } from "./table.js";
@@ -50,7 +51,8 @@ export class Trader {
       onClose: (error) => this.source.fail(error),
       probe: "ping",
     });
-    byId("cancel-all").onclick = () => attempt((tell) => this.cancelAll(tell), "Not cancelled");
+    const cancelAll = () => attempt((tell) => this.cancelAll(tell), "Not cancelled");
+    byId("cancel-all").onclick = ({ target }) => once(target, "Cancel all", cancelAll);
   }
 
   /** Be for this one of all rows of `/markets`. */
@@ -119,7 +121,6 @@ export class Trader {
 
   async cancelAll(tell) {
     const { market } = this;
-    byId("cancel-all").disabled = true;
     await this.change("DELETE", productOf(market).cancelAll, { symbol: apiSymbolOf(market) }, tell);
     return `All your orders in ${market.symbol} are cancelled.${isContract(market) ? " Waiting stops stay." : ""}`;
   }
