@@ -13,6 +13,7 @@ from matchengine.gateways.measurements import OK
 from matchengine.gateways.web.desk.cluster_watch import ClusterStream
 from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.desk.operator_methods import OPERATOR_OPERATIONS
+from matchengine.gateways.web.desk.order_methods import ORDER_OPERATIONS
 from matchengine.gateways.web.desk.page_files import PageFiles
 from matchengine.gateways.web.desk.page_methods import PAGE_OPERATIONS
 from matchengine.gateways.web.futures import weights as futures_weights
@@ -348,7 +349,7 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation[Desk]]
     routes = [Route("/", _GET, page_file), Route("/page/{name:path}", _GET, page_file)]
     routes += _routes_of(gateway.spot, gateway.spot, OPERATIONS)
     routes += _routes_of(gateway.futures, gateway.futures, FUTURES_OPERATIONS)
-    routes += _routes_of(gateway.spot, gateway.desk, [*PAGE_OPERATIONS, *OPERATOR_OPERATIONS, *controls])
+    routes += _routes_of(gateway.spot, gateway.desk, [*PAGE_OPERATIONS, *ORDER_OPERATIONS, *OPERATOR_OPERATIONS, *controls])
     # Clients that know Binance's other markets ask for them at their start; there are none.
     routes.append(Route("/dapi/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})))
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]

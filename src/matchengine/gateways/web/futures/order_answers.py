@@ -7,6 +7,7 @@ from matchengine.gateways.web.futures.errors import rejection
 from matchengine.gateways.web.futures.order_requests import POSITION_SIDES, TIMES_IN_FORCE, WITH_POSITION
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.numbers import amount, fixed, milliseconds, plain
+from matchengine.gateways.web.server.order_states import UNTRIGGERED
 from matchengine.gateways.web.server.order_terms import SELF_TRADE_NAMES, SIDE_NAMES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id, is_open
@@ -27,8 +28,6 @@ EXPIRIES: Final = {
     "BEYOND_COLLAR": "9",
     "INSUFFICIENT_FUNDS": "9",
 }
-#: A conditional order that expires for another reason has triggered, and its order was rejected.
-_UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
 _NO_TERMS: Final = pb.FuturesReport()
 #: Binance shows a take-profit and a stop-loss with each conditional order, although its API cannot attach them.
 _NO_ATTACHED_ORDERS: Final = {
@@ -250,7 +249,7 @@ def _conditional_type(order: ReportRow) -> str:
 
 def is_rejected(order: ReportRow) -> bool:
     """Whether a conditional order has triggered, and the order that it wanted to enter was rejected."""
-    return order.exec_type == ReportType.EXPIRED and order.reason not in _UNTRIGGERED
+    return order.exec_type == ReportType.EXPIRED and order.reason not in UNTRIGGERED
 
 
 def _conditional_status(order: ReportRow, actual: ReportRow | None) -> str:

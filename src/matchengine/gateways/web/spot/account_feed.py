@@ -1,10 +1,11 @@
 """The events of an account's user data stream in the spot market."""
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from itertools import groupby
+from itertools import chain, groupby, tee
 from operator import attrgetter
 from typing import Any
 
+from matchengine.gateways.web.server.order_states import is_about_order, order_state
 from matchengine.gateways.web.server.report_feeds import AllReports, ReportFeed
 from matchengine.gateways.web.spot.balances import balance_events
 from matchengine.gateways.web.spot.order_answers import OrderList, execution_report, list_status
@@ -13,8 +14,9 @@ from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow, ReportType
 
-#: The only stream.
 EVENTS = "events"
+#: The same events, followed by the states of the orders in all markets.
+PAGE_EVENTS = "page's events"
 
 
 class AccountFeed(ReportFeed):
@@ -30,15 +32,25 @@ class AccountFeed(ReportFeed):
         on_reports: Callable[[Sequence[ReportRow]], None],
         quote: str,
         convert: Callable[[Iterable[dict[str, Any]]], Iterator[dict[str, Any]]] = iter,
+        *,
+        as_binance: bool = False,
     ) -> None:
         super().__init__(reader, all_reports)
         self._on_reports = on_reports
         self._quote = quote
         self._convert = convert
+        self._as_binance = as_binance
 
     async def tell(self, reports: Sequence[ReportRow]) -> None:
         """See :class:`ReportFeed`."""
-        self.publish_all(EVENTS, await self._events([each for each in reports if each.futures is None]))
+        events = await self._events([each for each in reports if each.futures is None])
+        if PAGE_EVENTS in self._subscribers:
+            events, for_pages = tee(events)
+            self.publish_all(PAGE_EVENTS, chain(for_pages, map(self._state, filter(is_about_order, reports))))
+        self.publish_all(EVENTS, events)
+
+    def _state(self, report: ReportRow) -> dict[str, Any]:
+        return {"e": "orderState", **order_state(report, as_binance=self._as_binance)}
 
     async def _events(self, reports: Sequence[ReportRow]) -> Iterator[dict[str, Any]]:
         changes = [*filter(changes_order, reports)]

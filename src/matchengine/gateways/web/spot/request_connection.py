@@ -9,11 +9,11 @@ from matchengine.gateways.web.server.binance_requests import check_as_binance
 from matchengine.gateways.web.server.binance_sockets import SocketRules
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import METHODS, lacking
-from matchengine.gateways.web.server.page_limits import signed_client
+from matchengine.gateways.web.server.page_limits import is_page, signed_client
 from matchengine.gateways.web.server.request_connection import LOGON, RequestConnection
 from matchengine.gateways.web.server.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.server.signatures import ApiKey
-from matchengine.gateways.web.spot.account_feed import EVENTS, AccountFeed
+from matchengine.gateways.web.spot.account_feed import EVENTS, PAGE_EVENTS, AccountFeed
 from matchengine.gateways.web.spot.operations import OPERATIONS, WEIGHTS
 from matchengine.gateways.web.spot.spot import Spot
 
@@ -40,6 +40,7 @@ class SpotRequests(RequestConnection[Spot]):
 
     def __init__(self, client: str, spot: Spot, *, tells_limits: bool = True, rules: SocketRules | None = None) -> None:
         super().__init__(client, spot, tells_limits=tells_limits, rules=rules)
+        self._stream = PAGE_EVENTS if is_page(client) else EVENTS
         self._numbers = count()
         self._subscriptions: dict[int, _Subscription] = {}
 
@@ -111,7 +112,7 @@ class SpotRequests(RequestConnection[Spot]):
 
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_ended:
-            feed.subscribe(EVENTS, subscriber)
+            feed.subscribe(self._stream, subscriber)
             self._subscriptions[number] = _Subscription(feed, subscriber, ends_with_session, call.key)
         return {"subscriptionId": number}
 
@@ -131,7 +132,7 @@ class SpotRequests(RequestConnection[Spot]):
     def _terminate(self, numbers: list[int]) -> None:
         for number in numbers:
             if ended := self._subscriptions.pop(number, None):
-                ended.feed.unsubscribe(EVENTS, ended.subscriber)
+                ended.feed.unsubscribe(self._stream, ended.subscriber)
                 self._push_events(
                     number, StreamEvents([{"e": "eventStreamTerminated", "E": self._server.clock.now_ms()}])
                 )

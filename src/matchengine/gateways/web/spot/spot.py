@@ -55,7 +55,8 @@ class Spot:
         reader = self.server.accounts_reader.for_account(*owner)
         all_reports = partial(self._all_reports.get, None)
         convert = partial(events_of_entry, cancel_ids=self.cancel_ids) if self.as_binance else iter
-        return AccountFeed(reader, all_reports, self.note_changes, self.server.settings.quote, convert)
+        quote = self.server.settings.quote
+        return AccountFeed(reader, all_reports, self.note_changes, quote, convert, as_binance=self.as_binance)
 
     def order_limits(self, account: int | None = None) -> list[dict[str, Any]]:
         """The limits of orders as Binance announces them, with what an ``account`` has used of them."""

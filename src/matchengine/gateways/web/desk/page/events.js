@@ -1,6 +1,6 @@
 // What the events of an account change in its lists, as rows in the form of the responses.
 
-const OPEN = ["PENDING_NEW", "NEW", "PARTIALLY_FILLED"];
+import { isOpen } from "./states.js";
 
 /** The key of a row in each list.  An account that trades with itself has two fills of one trade. */
 export const KEYS = {
@@ -13,6 +13,7 @@ export const KEYS = {
 
 /** The changes of an event.  Each has the name of a `list`, a `row`, and whether the row `isGone` from the list. */
 export function changesOf(event) {
+  if (event.e === "orderState") return [{ list: "history", row: event }];
   if (event.e === "outboundAccountPosition") return event.B.map(ofBalance);
   if (event.e === "executionReport") return ofOrder(event, inPair(event), { isBuyer: event.S === "BUY" });
   if (event.e === "ORDER_TRADE_UPDATE") return ofOrder(event.o, inContract(event.o), fillInContract(event.o));
@@ -30,11 +31,7 @@ function ofOrder({ s, i, c, S, o, f, p, q, z, x, X, T, t, L, l, n, N }, orderFie
   const terms = { side: S, type: o, timeInForce: f, price: p, origQty: q };
   const order = { symbol: s, orderId: i, clientOrderId: c, ...terms, executedQty: z, status: X, time: T, ...orderFields };
   const fill = { symbol: s, id: t, orderId: i, time: T, price: L, qty: l, commission: n, commissionAsset: N, ...fillFields };
-  return [
-    { list: "orders", row: order, isGone: !OPEN.includes(X) },
-    { list: "history", row: order },
-    ...(Number(l) ? [{ list: "fills", row: fill }] : []),
-  ];
+  return [{ list: "orders", row: order, isGone: !isOpen(order) }, ...(Number(l) ? [{ list: "fills", row: fill }] : [])];
 }
 
 const inPair = ({ O, P, Z, w, gp }) => ({ time: O, stopPrice: P, cummulativeQuoteQty: Z, isWorking: w, peggedPrice: gp });

@@ -11,14 +11,18 @@ export const REPEATING = "No answer yet. Asking again; it takes effect once at m
 /** The outcome of a change is not known; the message says how to find out. */
 export class UnknownOutcome extends Error {}
 
-/** Run `action(tell)`, and `tell` the sentence that it returns, or `failed` and why.  True if it has succeeded. */
-export async function attempt(action, failed, tell = notify) {
+/**
+ * Run `action(tell)`, and `tell` the sentence that it returns, or `failed` and why.  True if it has succeeded.
+ * A sentence can come in a list with `isFailure`.  What is told on the way, and a failure, begin with `about`.
+ */
+export async function attempt(action, failed, { tell = notify, about = "" } = {}) {
+  const tellAbout = (text, isFailure) => tell(about ? `${about} – ${text}` : text, isFailure);
   try {
-    tell(await action(tell));
+    tell(...[await action(tellAbout)].flat());
     return true;
   } catch (error) {
-    if (error instanceof UnknownOutcome) tell(`No answer. ${error.message}`, true);
-    else if (error instanceof RequestError) tell(`${failed}: ${error.message.replace(/\.$/, "")}.`, true);
+    if (error instanceof UnknownOutcome) tellAbout(`No answer. ${error.message}`, true);
+    else if (error instanceof RequestError) tellAbout(`${failed}: ${error.message.replace(/\.$/, "")}.`, true);
     else throw error;
     return false;
   }
@@ -27,15 +31,16 @@ export async function attempt(action, failed, tell = notify) {
 export class Form {
   /**
    * `send(values, tell)` gets the fields that are filled in, and is an action as for `attempt`.  A form may have a
-   * function `stepOf(name)`, which gives the tick or lot of a field.
+   * function `stepOf(name)`, which gives the tick or lot of a field, and `about()`, which names what it sends.
    */
   constructor(id, failed, send) {
     this.form = byId(id);
     this.fields = this.form.elements;
-    const submit = async () => {
-      this.tell("Sending …");
-      return attempt((tell) => send(this.values(), tell), failed, (...told) => this.tell(...told));
+    const action = (tell) => {
+      tell("Sending …");
+      return send(this.values(), tell);
     };
+    const submit = () => attempt(action, failed, { tell: (...told) => this.tell(...told), about: this.about?.() });
     this.form.onsubmit = async (event) => {
       event.preventDefault();
       if (await once(this.form, event.submitter?.textContent, submit)) this.onDone?.();

@@ -1,42 +1,46 @@
 // A trader's balances, and the orders, fills and stops in the market that is shown: read once, and continued by events.
 
 import { noneKept } from "./api.js";
-import { byId, inWords, timeOf } from "./dom.js";
+import { byId, element, timeOf } from "./dom.js";
 import { KEYS, changesOf } from "./events.js";
 import { grouped, inSteps, mean, profitOf, trimmed } from "./figures.js";
 import { Source } from "./freshness.js";
-import { idCell, isLiquidation, sideCell, typeInWords } from "./orders.js";
+import { idCell, sideCell } from "./orders.js";
 import { Poll } from "./poll.js";
 import { apiSymbolOf, isContract, productOf } from "./products.js";
+import { kindOf, reasonOf, statusOf } from "./states.js";
 import { Table } from "./table.js";
 
 const ROWS = 50;
-/** For what no event tells, such as a block or the move of a trailing stop. */
+/** For what no event tells, such as the move of a trailing stop. */
 const EVERY_MS = 30_000;
 /** A bot can cause many more events than anyone can read. */
 const DRAW_MS = 100;
-const STATUSES = { NEW: "Open", PARTIALLY_FILLED: "Partly filled", CANCELED: "Cancelled", EXPIRED_IN_MATCH: "Expired" };
 
 /** In Binance's form, a pegged order has no `price`. */
 const priceOf = ({ price, peggedPrice }) => peggedPrice ?? price;
 const averageOf = ({ avgPrice, cummulativeQuoteQty, executedQty }) => avgPrice ?? cummulativeQuoteQty / executedQty;
-const newestFirst = (one, other) => Number(BigInt(other.id ?? other.orderId) - BigInt(one.id ?? one.orderId));
+const idOf = ({ id, orderId }) => BigInt(id ?? orderId);
+const newestFirst = (one, other) => Number(idOf(other) - idOf(one));
+/** In one contract, the ids of orders in the book are far above those of conditional orders. */
+const latestFirst = (one, other) => other.time - one.time || newestFirst(one, other);
 
 const ORDER = {
   Order: ({ orderId }) => idCell(orderId),
   Time: ({ time }) => [timeOf(time), "quiet"],
   Side: (order) => sideCell(order.side === "BUY"),
-  Type: ({ type, timeInForce, reduceOnly, clientOrderId, positionSide }) => {
-    if (positionSide && isLiquidation(clientOrderId)) return ["Liquidation", "sell"];
-    return `${typeInWords(type)} ${timeInForce === "GTC" ? "" : timeInForce}${reduceOnly ? "\nreduce-only" : ""}`;
-  },
+  Type: (order) => [`${kindOf(order)}${order.reduceOnly ? "\nreduce-only" : ""}`, order.type === "LIQUIDATION" ? "sell" : ""],
   Price: (order) => {
     const { price, stopPrice } = order;
     const limitOrAverage = Number(price) ? grouped(price) : averageOf(order) > 0 && mean(averageOf(order));
     return [limitOrAverage, Number(stopPrice) && `stop ${grouped(stopPrice)}`].filter(Boolean).join("\n") || "–";
   },
-  Quantity: ({ origQty }) => grouped(origQty),
+  Quantity: ({ origQty, closePosition, stopPrice }) => (closePosition && Number(stopPrice) ? "Whole position" : grouped(origQty)),
   Filled: ({ executedQty }) => grouped(executedQty),
+};
+const PAST_ORDER = {
+  ...ORDER,
+  Status: (state) => element("span", {}, statusOf(state), element("span", { className: "why" }, reasonOf(state))),
 };
 const FILL = {
   Trade: ({ id }) => id,
@@ -59,8 +63,9 @@ const BALANCE = {
 
 export class Lists {
   /** `actions` are the buttons of an open order.  `onShown(balances, orders, stops)` gets the rows after each change. */
-  constructor(signer, actions, onShown) {
+  constructor(signer, news, actions, onShown) {
     this.signer = signer;
+    this.news = news;
     this.onShown = onShown;
     /** For each list that was read, its rows by their keys. */
     this.known = {};
@@ -68,10 +73,9 @@ export class Lists {
     this.recent = null;
     const key = KEYS.orders;
     const name = ({ orderId }) => `order ${orderId}`;
-    const status = { Status: ({ status }) => STATUSES[status] ?? inWords(status) };
     this.tables = {
       orders: new Table("orders", ORDER, { key, actions, name, none: "No open orders in this market." }),
-      history: new Table("history", { ...ORDER, ...status }, { key, none: "No orders in this market yet." }),
+      history: new Table("history", PAST_ORDER, { key, none: "No orders in this market yet." }),
       balances: new Table("balances", BALANCE, { none: "No funds yet. An operator can deposit some." }),
     };
     this.poll = new Poll(() => this.read(), EVERY_MS, new Source("balances-panel", "orders-panel", "waiting-stops"));
@@ -95,12 +99,12 @@ export class Lists {
     const { api, fills } = productOf(market);
     // The past is dear, so only the list that is shown is read.
     const chosen = byId("lists").elements.list.value;
-    const path = { history: `${api}/allOrders`, fills }[chosen];
+    const ofPast = { history: ["/orders", { symbol: market.symbol }], fills: [fills, { symbol, limit: ROWS }] }[chosen];
     const recent = (this.recent = []);
-    const [{ balances, canTrade }, orders, past, stops] = await Promise.all([
+    const [{ balances }, orders, past, stops] = await Promise.all([
       signer.read("/api/v3/account", { omitZeroBalances: true }),
       signer.read(`${api}/openOrders`, { symbol }),
-      path && signer.read(path, { symbol, limit: ROWS }).catch(noneKept),
+      ofPast && signer.read(...ofPast).catch(noneKept),
       isContract(market) ? signer.read("/fapi/v1/openAlgoOrders", { symbol }) : [],
     ]).finally(() => (this.recent = null));
     if (market !== this.market) return;
@@ -108,13 +112,15 @@ export class Lists {
     this.known = Object.fromEntries(lists.map(([name, rows]) => [name, new Map(rows.map((row) => [KEYS[name](row), row]))]));
     this.whyNoPast = past?.why;
     for (const change of recent) this.apply(change);
-    byId("blocked").hidden = canTrade;
     this.draw();
   }
 
   /** Take an event of the spot market or of futures.  A pair and a contract can have the same symbol. */
   take(event, product) {
-    const isOfShownMarket = ({ symbol }) => product === productOf(this.market) && symbol === apiSymbolOf(this.market);
+    const isOfShownMarket = ({ market, symbol }) => {
+      if (market) return market === this.market.symbol;
+      return product === productOf(this.market) && symbol === apiSymbolOf(this.market);
+    };
     const changes = changesOf(event).filter(({ list, row }) => list === "balances" || isOfShownMarket(row));
     this.recent?.push(...changes);
     for (const change of changes) this.apply(change);
@@ -145,9 +151,10 @@ export class Lists {
         this.tables[name].clear();
         continue;
       }
-      const rows = rowsOf(name).sort(newestFirst);
+      const rows = rowsOf(name).sort(latestFirst);
       for (const older of rows.splice(ROWS)) this.known[name].delete(KEYS[name](older));
-      this.tables[name].show(Object.assign(shown(rows), { why: this.whyNoPast }));
+      const told = name === "history" ? rows.map((state) => this.news.explained(state)) : rows;
+      this.tables[name].show(Object.assign(shown(told), { why: this.whyNoPast }));
     }
     byId("cancel-all").disabled = !orders.length;
     this.onShown(rowsOf("balances"), orders, rowsOf("stops"));

@@ -35,7 +35,7 @@ export function offerLogin(onLogin) {
 
   byId("log-out").onclick = () => logOut({});
   const stored = storedKey();
-  if (stored.key) attempt(() => logIn(stored), FAILED, (...told) => form.tell(...told));
+  if (stored.key) attempt(() => logIn(stored), FAILED, { tell: (...told) => form.tell(...told) });
   else form.tell(stored.why ?? "", true);
 }
 

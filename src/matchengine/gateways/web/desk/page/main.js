@@ -6,7 +6,7 @@ import { byId, setMarketTime, setOptions, setText } from "./dom.js";
 import { Source, tell } from "./freshness.js";
 import { offerLogin } from "./login.js";
 import { Market, showTerms } from "./market.js";
-import { dismiss } from "./notices.js";
+import { dismiss, notify } from "./notices.js";
 import { guardButtons } from "./once.js";
 import { Operator } from "./operator.js";
 import { Poll } from "./poll.js";
@@ -37,19 +37,22 @@ function forgetPhase(error) {
   throw error;
 }
 
-/** Show the market that the address of the page names, or else the first one. */
+/** Show the market that the address of the page names, or else the one that is shown, or the first. */
 function show() {
   operator?.show(markets);
   // Not with decodeURIComponent, which refuses a single "%".  A symbol is ASCII.
   const named = location.hash.slice(1).replace(/%([0-9a-f]{2})/gi, (_, code) => String.fromCharCode(`0x${code}`));
-  const exact = markets.find(({ symbol }) => symbol === named);
-  const chosen = exact ?? markets.find((each) => apiSymbolOf(each) === named) ?? markets[0];
+  const withSymbol = (wanted) => markets.find(({ symbol }) => symbol === wanted);
+  const found = withSymbol(named) ?? markets.find((each) => apiSymbolOf(each) === named);
+  const chosen = found ?? withSymbol(market.symbol) ?? markets[0];
   if (!chosen) return;
+  if (named && !found) notify(`${named} is not listed, so the page shows ${chosen.symbol}.`, true, "market");
+  else if (chosen.symbol !== market.symbol) notify("", false, "market");
+  if (chosen.symbol !== named) choose(chosen.symbol);
   document.body.dataset.product = isContract(chosen) ? "futures" : "spot";
   market.book.terms = chosen;
   if (chosen.symbol !== market.symbol) {
     symbols.value = chosen.symbol;
-    choose(chosen.symbol);
     market.show(chosen.symbol);
   }
   showTerms(chosen);
@@ -68,7 +71,9 @@ function showView(view) {
 function press(event) {
   if (event.target.closest("dialog")) return;
   if (event.key === "Escape") document.activeElement.blur();
-  if (event.ctrlKey || event.altKey || event.metaKey || event.target.matches("input:not([type=radio], [type=checkbox]), select")) return;
+  // The list of markets would take a key for the beginning of a symbol.
+  const isTyping = event.target !== symbols && event.target.matches("input:not([type=radio], [type=checkbox]), select");
+  if (event.ctrlKey || event.altKey || event.metaKey || isTyping) return;
   const side = { b: "BUY", s: "SELL" }[event.key];
   if (side && trader) trader.ticket.begin(side);
   else if (event.key === "m") symbols.focus();

@@ -3,7 +3,8 @@
 import { byId, element, timeOf } from "./dom.js";
 import { grouped, inCents, inSteps, profitOf, readingsOf, rounded } from "./figures.js";
 import { Dialog, attempt } from "./forms.js";
-import { placeOrder, sideCell, typeInWords } from "./orders.js";
+import { sideCell } from "./orders.js";
+import { typeInWords } from "./states.js";
 import { Table } from "./table.js";
 
 const isLong = ({ positionAmt }) => positionAmt > 0;
@@ -14,6 +15,7 @@ const priceCell = (name) => (position) => (Number(position[name]) ? rounded(posi
 const withNote = (content, note) => element("span", {}, content, element("span", { className: "note" }, note));
 /** The terms of an order that closes a position. */
 const closing = (position) => ({ side: isLong(position) ? "SELL" : "BUY", positionSide: position.positionSide });
+const orderFor = (position) => `${isLong(position) ? "Sell" : "Buy"} ${position.market.symbol}`;
 
 const POSITION = {
   Contract: ({ symbol, market, marginType, leverage }) => {
@@ -53,6 +55,7 @@ export class Positions {
       return this.place(this.chosen, { ...values, closePosition: true }, tell);
     });
     this.dialog.stepOf = () => this.chosen.market.tick;
+    this.dialog.about = () => orderFor(this.chosen);
     this.dialog.form.oninput = () => this.warnInDialog();
     this.waiting = [];
     this.table = new Table("contract-positions", POSITION, {
@@ -61,13 +64,13 @@ export class Positions {
       none: "No position. Your first fill opens one.",
       actions: {
         Stop: (position) => this.offerStop(position),
-        Close: (position) => attempt((tell) => this.close(position, tell), "Not closed"),
+        Close: (position) => attempt((tell) => this.close(position, tell), "Not closed", { about: orderFor(position) }),
       },
     });
     this.stops = new Table("stops", STOP, {
       key: ({ algoId }) => algoId,
       name: ({ algoId }) => `stop ${algoId}`,
-      actions: { Cancel: (stop) => attempt((tell) => this.cancel(stop, tell), "Not cancelled") },
+      actions: { Cancel: (stop) => trader.cancel(stop) },
     });
     this.table.clear();
   }
@@ -116,7 +119,7 @@ export class Positions {
   }
 
   offerStop(position) {
-    this.chosen = position;
+    if (!this.dialog.isSending) this.chosen = position;
     const mark = POSITION.Mark(position);
     this.dialog.open({ about: `${directionOf(position)} ${sizeOf(position)} ${position.symbol}, mark ${mark}` });
   }
@@ -125,14 +128,8 @@ export class Positions {
     return this.place(position, { type: "MARKET", quantity: sizeOf(position), reduceOnly: true }, tell);
   }
 
-  place(position, terms, tell) {
+  async place(position, terms, tell) {
     const { trader } = this;
-    const order = { ...terms, ...closing(position) };
-    return placeOrder(trader.signer, position.market, order, tell).finally(() => trader.refresh());
-  }
-
-  async cancel({ algoId, orderType }, tell) {
-    await this.trader.change("DELETE", "/fapi/v1/algoOrder", { algoId }, tell);
-    return `The ${typeInWords(orderType).toLowerCase()} is cancelled.`;
+    return trader.announce(await trader.place(position.market, { ...terms, ...closing(position) }, tell));
   }
 }

@@ -5,7 +5,8 @@ export const LEVELS = 20;
 const DEPTH = `depth${LEVELS}@100ms`;
 const INTERVALS = ["1m", "5m", "15m", "1h", "1d"];
 const RESTING = ["GTC", "DAY", "GTD"];
-const FOR_AUCTIONS = ["OPG", "CLS"];
+const BEFORE_OPENING = ["pre-open", "opening-auction"];
+const AUCTIONS = [...BEFORE_OPENING, "closing-auction", "volatility-auction"];
 
 export const SPOT = {
   api: "/api/v3",
@@ -15,9 +16,9 @@ export const SPOT = {
   intervals: ["1s", ...INTERVALS],
   /** The prices that each type has, and its times in force, the usual one first. */
   types: {
-    LIMIT: { prices: ["price"], times: [...RESTING, "IOC", "FOK", ...FOR_AUCTIONS] },
+    LIMIT: { prices: ["price"], times: [...RESTING, "IOC", "FOK", "OPG", "CLS"] },
     LIMIT_MAKER: { prices: ["price"], times: RESTING },
-    MARKET: { prices: [], times: ["IOC", "FOK", ...FOR_AUCTIONS] },
+    MARKET: { prices: [], times: ["IOC", "FOK", "DAY", "OPG", "CLS"] },
     STOP_LOSS: { prices: ["stopPrice"], times: RESTING },
     STOP_LOSS_LIMIT: { prices: ["price", "stopPrice"], times: RESTING },
   },
@@ -76,6 +77,21 @@ const named = (symbol, streams) => streams.map((stream) => `${symbol}@${stream}`
 export const isContract = (market) => "futuresSymbol" in market;
 
 export const productOf = (market) => (isContract(market) ? FUTURES : SPOT);
+
+/** The times in force of a type that make sense in the market's phase, the usual one first. */
+export function timesOf(market, type) {
+  const { phase, hasClosingAuction } = market;
+  const isAuction = AUCTIONS.includes(phase);
+  const isMarket = type === "MARKET";
+  const fits = {
+    IOC: !isAuction,
+    FOK: !isAuction,
+    DAY: isAuction || !isMarket,
+    OPG: BEFORE_OPENING.includes(phase),
+    CLS: phase === "closing-auction" || (hasClosingAuction && !isMarket),
+  };
+  return productOf(market).types[type].times.filter((time) => !(time in fits) || fits[time]);
+}
 
 /** The symbol that a market has in the API of its product. */
 export const apiSymbolOf = (market) => market.futuresSymbol ?? market.symbol;

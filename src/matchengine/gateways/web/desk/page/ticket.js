@@ -4,28 +4,18 @@ import { RequestError } from "./api.js";
 import { byId, element, setText } from "./dom.js";
 import { inCents, product, shareOf, trimmed } from "./figures.js";
 import { Form } from "./forms.js";
-import { placeOrder, typeInWords } from "./orders.js";
-import { isContract, productOf } from "./products.js";
+import { isContract, productOf, timesOf } from "./products.js";
+import { TIMES, isSetback, sentenceOf, typeInWords } from "./states.js";
 
 const SHARES = [25, 50, 75, 100];
 /** In millionths.  The exchange checks the margin of an order at a price up to so much worse than the last one. */
 const PRICE_RESERVE = 1500;
-const TIMES = {
-  GTC: "Till cancelled",
-  GTX: "Post-only",
-  DAY: "Day",
-  GTD: "Till a date",
-  IOC: "Immediate",
-  FOK: "Fill or kill",
-  OPG: "At the open",
-  CLS: "At the close",
-};
 
 export class Ticket extends Form {
   /** `warningFor(order)` has a sentence if an order in a contract is a stop that comes too late. */
-  constructor(signer, onSent, warningFor) {
-    super("order-form", "Not placed", (values, tell) => this.place(values, tell).finally(onSent));
-    this.signer = signer;
+  constructor(trader, warningFor) {
+    super("order-form", "Not placed", (values, tell) => this.place(values, tell));
+    this.trader = trader;
     this.warningFor = warningFor;
     this.balances = null;
     /** In a contract, once known: the `available` margin, `leverage`, `takerFee`, `positions` and `isHedged`. */
@@ -34,6 +24,10 @@ export class Ticket extends Form {
     for (const percent of SHARES) {
       byId("shares").append(element("button", { type: "button", onclick: () => this.takeShare(percent) }, `${percent} %`));
     }
+  }
+
+  about() {
+    return this.market && `${this.fields.side.value === "BUY" ? "Buy" : "Sell"} ${this.market.symbol}`;
   }
 
   stepOf(name) {
@@ -101,13 +95,18 @@ export class Ticket extends Form {
       for (const name of ["quantity", "price", "stopPrice"]) this.fields[name].value = "";
       this.fields.reduceOnly.checked = false;
       this.margin = null;
-      this.tell("");
+      if (!this.isSending) this.forgetOrder();
       const types = Object.keys(productOf(market).types);
       const { type } = this.fields;
       type.replaceChildren(...types.map((each) => new Option(typeInWords(each), each, false, each === type.value)));
     }
     this.market = market;
     this.adapt();
+  }
+
+  forgetOrder() {
+    this.trader.news.followed = null;
+    this.tell("");
   }
 
   takePrice(price) {
@@ -127,21 +126,35 @@ export class Ticket extends Form {
   adapt() {
     if (!this.market) return;
     const { type, timeInForce } = this.fields;
-    const { prices, times } = productOf(this.market).types[type.value];
-    if (times !== this.times) timeInForce.replaceChildren(...times.map((time) => new Option(TIMES[time], time)));
-    this.times = times;
-    this.offer("timeInForce", times.length > 0);
+    const { prices } = productOf(this.market).types[type.value];
+    this.offerTimes();
     for (const name of ["price", "stopPrice"]) this.offer(name, prices.includes(name));
     this.offer("goodTillDate", timeInForce.value === "GTD");
     const isInContract = isContract(this.market);
     this.offer("reduceOnly", isInContract);
     this.offer("workingType", isInContract && prices.includes("stopPrice"));
-    this.fields.send.disabled = isInContract && !this.margin;
+    this.fields.send.disabled = false;
+    // A disabled button would swallow Enter.
+    this.fields.send.ariaDisabled = isInContract && !this.margin ? "true" : null;
     this.describe();
   }
 
+  /** The times in force follow the market's phase, but one that the trader has chosen is never replaced unasked. */
+  offerTimes() {
+    const { type, timeInForce } = this.fields;
+    const kind = `${this.market.symbol} ${type.value}`;
+    const chosen = kind === this.kind && timeInForce.value !== this.times[0] ? timeInForce.value : null;
+    const times = [...new Set([...timesOf(this.market, type.value), chosen])].filter(Boolean);
+    if (kind !== this.kind || String(times) !== String(this.times)) {
+      timeInForce.replaceChildren(...times.map((time) => new Option(TIMES[time], time, false, time === chosen)));
+    }
+    this.kind = kind;
+    this.times = times;
+    this.offer("timeInForce", times.length > 0);
+  }
+
   describe() {
-    const { symbol, base, quote, tick, lot } = this.market;
+    const { base, quote, tick, lot } = this.market;
     const side = this.fields.side.value;
     this.fields.quantity.placeholder = `lot ${lot}`;
     this.fields.price.placeholder = this.fields.stopPrice.placeholder = `tick ${tick}`;
@@ -158,7 +171,7 @@ export class Ticket extends Form {
     setText("stop-warning", isContract(this.market) && this.margin ? this.warningFor(order) : "");
     if (isContract(this.market)) this.describeMargin(value);
     else this.describeBalance(side === "BUY" ? quote : base);
-    setText("send", `${side === "BUY" ? "Buy" : "Sell"} ${symbol}`);
+    setText("send", this.about());
     byId("send").className = side.toLowerCase();
   }
 
@@ -181,7 +194,14 @@ export class Ticket extends Form {
 
   async place(values, tell) {
     if (values.goodTillDate) values.goodTillDate = Date.parse(values.goodTillDate);
-    if (isContract(this.market)) values.positionSide = this.positionSideOf(values);
-    return placeOrder(this.signer, this.market, values, tell);
+    if (isContract(this.market)) {
+      if (!this.margin) throw new RequestError({ msg: "the futures account is still being read; send it again" });
+      values.positionSide = this.positionSideOf(values);
+    }
+    const { news } = this.trader;
+    const clientId = crypto.randomUUID();
+    news.followed = { clientId, tell: (...told) => this.tell(...told) };
+    const state = await this.trader.place(this.market, values, tell, clientId);
+    return [sentenceOf(state), isSetback(state)];
   }
 }
