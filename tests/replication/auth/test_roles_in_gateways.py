@@ -117,6 +117,7 @@ TYPES_OF_FUTURES = {
     "/sapi/v1/asset/transfer": "MAIN_UMFUTURE",
 }
 FOR_THE_PAGE = ("/markets", "/ranking", "/ranking.csv", "/whoami", "/positions", "/wallet")
+OF_ORDERS_ON_THE_PAGE = ("/orders", "/reports", "/restrictions")
 BY_NAME = {operation.name or operation.path: operation for operation in OPERATIONS}
 NOT_PERMITTED = -2015
 
@@ -173,7 +174,7 @@ def test_every_route_of_the_web_gateway_has_a_row():
     # The controls exist only in a test venue, which has no certificates; here their route only says so.
     of_operators = {"/operator/test/{name:path}", *(each.path for each in OPERATOR_OPERATIONS)}
     of_futures = {"/ws-fapi/v1", *WITH_LISTEN_KEYS, *(each.path for each in FUTURES_OPERATIONS)}
-    assert paths == {*WITHOUT_KEYS, *of_binance, *of_futures, *FOR_THE_PAGE, *of_operators}
+    assert paths == {*WITHOUT_KEYS, *of_binance, *of_futures, *FOR_THE_PAGE, *OF_ORDERS_ON_THE_PAGE, *of_operators}
 
 
 @pytest.mark.ci
@@ -283,6 +284,10 @@ async def test_operators_need_a_gateway_with_the_certificate_of_an_administrator
             assert "has no ranking" in (await web.by_path("GET", "/ranking", None))["detail"]
             assert await web.by_path("GET", "/positions", web.key("tom")) == []
             assert code_of(await web.by_path("GET", "/positions", web.key("eve"))) == NOT_PERMITTED
+            for path in OF_ORDERS_ON_THE_PAGE:
+                values = {"symbol": "ACME"} if path == "/orders" else {}
+                assert "code" not in await web.by_path("GET", path, web.key("tom"), **values)
+                assert code_of(await web.by_path("GET", path, web.key("eve"), **values)) == NOT_PERMITTED
 
 
 # --- the FIX gateway -----------------------------------------------------------------------

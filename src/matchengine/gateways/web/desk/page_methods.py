@@ -43,6 +43,7 @@ def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, An
         "phase": phase_name(status.rules.phase),
         "closesAt": milliseconds(status.rules.closes_at) or None,
         "phaseEnds": milliseconds(status.phase_ends) or None,
+        "hasClosingAuction": bool(status.rules.closing_auction_at),
         "lastPrice": status.last_price or None,
         "auctionPrice": status.auction_price or None,
         "auctionQty": status.auction_quantity or None,
@@ -71,10 +72,20 @@ def _on_the_page(listing: Listing) -> list[str]:
     return [*listing.symbols, *listing.perpetuals]
 
 
+async def _closing_by_calendar(desk: Desk) -> set[str]:
+    """The markets whose calendars have a closing auction."""
+    calendars = (await desk.server.reader.calendars()).calendars
+    closing = (each for each in calendars if any("closing-auction" in entry for entry in each.definition.phases))
+    return {symbol for calendar in closing for symbol in calendar.symbols}
+
+
 async def markets(desk: Desk, call: Call) -> dict[str, Any]:
     """All spot markets and contracts with their phases, of which Binance knows fewer."""
     found = await all_markets(desk, call, _on_the_page, Wanted(status=True, contract=True))
     rows = await desk.market_data.table.answers(_row_of, found, partial(_row_of, desk.server.settings.quote))
+    may_have_calendar = any(row["phaseEnds"] for row in rows)
+    if may_have_calendar and (closing := await _closing_by_calendar(desk)):
+        rows = [row | {"hasClosingAuction": True} if row["symbol"] in closing else row for row in rows]
     return {
         "hasRanking": bool(desk.server.settings.ranking),
         "markets": [row for row in rows if "futuresSymbol" not in row],
