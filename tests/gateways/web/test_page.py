@@ -57,7 +57,7 @@ async def place(page, quantity, price):
     await page.keyboard.press("Tab")
     await page.keyboard.insert_text(price)
     await page.keyboard.press("Enter")
-    await has(page, "#order-form output", re.compile("^Order|^Not placed"))
+    await has(page, "#order-form output", re.compile("^Order|Not placed"))
 
 
 async def open_a_market(operator, relay):
@@ -133,14 +133,14 @@ async def manage_orders(trader):
     await trader.get_by_label("Time in force").select_option("DAY")
     for price in ("59000", "58000"):
         await place(trader, "0.001", price)
-        await has(trader, "#orders tr", f"BuyLimit DAY{price[:2]},000.000.00100")
+        await has(trader, "#orders tr", f"BuyLimit, day{price[:2]},000.000.00100")
     await has(trader, "#bids tr.mine", "59,000.00")
     newer, older = await trader.locator("#orders td:first-child").all_text_contents()
     await send(trader, f"Amend order {newer}", "Amend", price="57500.5", quantity="0.002")
     await has(trader, "#orders tr", "57,500.500.00200")
     assert await flaws_at_both_widths(trader) == []
     await click(trader, f"Cancel order {older}")
-    await has(trader, "#notice", f"Order {older} is cancelled")
+    await has(trader, "#notice", re.compile(f"Order {older}, buy .*: cancelled"))
     await click(trader, "Cancel all")
     await has(trader, "#orders", "No open orders")
     await trader.get_by_role("radio", name="History").check()

@@ -8,14 +8,14 @@ import re
 from contextlib import asynccontextmanager
 
 import pytest
-import pytest_asyncio
 from futures_callers import Bot, futures_venue
 from page_browser import chromium, click, flaws_at_both_widths, has, log_in, open_browser
 
 from matchengine.gateways.web.server.keys import remove_key
+from matchengine.v1.exchange_pb2 import PHASE_CONTINUOUS, PHASE_HALTED, PHASE_OPENING_AUCTION
 from missing import require_packages
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 PAIR, CONTRACT = "BTCUSDT", "BTCUSDT-PERP"
 ANSWER = "#order-form [name=answer]"
 NEW_ORDERS = re.compile(r"/api/v3/order\?")
@@ -43,7 +43,7 @@ def admin(venue):
     return venue.client("alice")
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture(scope="module")
 async def browser():
     require_packages("playwright")
     async with open_browser(chromium()) as opened:
@@ -280,9 +280,9 @@ async def test_a_market_that_is_not_listed_is_named(venue, browser):
 async def test_a_halt_a_block_and_a_revoked_key_reach_the_open_page(trading, venue, admin, bot):
     async with trading(PAIR) as page:
         bid(bot, "49000")
-        admin.set_rules(PAIR, phase="halted", cancel_orders=True)
+        admin.set_rules(PAIR, phase=PHASE_HALTED, cancel_orders=True)
         await has(page, "#phase", "Halted")
-        await has(page, "#notice", "limit at 49,000.00: cancelled")
+        await has(page, "#notice", "limit at 49,000.00: cancelled, because all your orders were cancelled")
         venue.resume(PAIR)
 
         await page.locator("#symbol").select_option(CONTRACT)
@@ -330,14 +330,14 @@ async def test_the_form_offers_what_an_auction_accepts(trading, venue, admin):
     resting = ("Till cancelled", "Day", "Till a date")
     async with trading(PAIR) as page:
         await has_times(page, *resting, "Immediate", "Fill or kill")
-        admin.set_rules(PAIR, phase="opening-auction")
+        admin.set_rules(PAIR, phase=PHASE_OPENING_AUCTION)
         await has_times(page, *resting, "At the open")
         await order(page, "Buy", "Market", quantity="0.002")
-        await has(page, ANSWER, "buy 0.002 BTCUSDT, market, day: waits for the auction.")
+        await has(page, ANSWER, "buy 0.002 BTCUSDT, market (day): waits for the auction.")
         await order(page, "Buy", "Limit", "At the open", quantity="0.001", price="49000")
         await has(page, "#orders tr", "Limit, at the open")
-        admin.set_rules(PAIR, phase="continuous")
-        await has(page, "#notice", "market, day: filled 0.002 of 0.002 at 50,000.")
+        admin.set_rules(PAIR, phase=PHASE_CONTINUOUS)
+        await has(page, "#notice", "market (day): filled 0.002 of 0.002 at 50,000.")
         await has(page, ANSWER, "because the auction did not fill it.")
 
         admin.set_calendar("evening", phases=["00:00 continuous", "23:58 closing-auction", "23:59 closed"])

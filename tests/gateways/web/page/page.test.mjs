@@ -11,10 +11,12 @@ const { RequestError, Signer, Socket } = await import(`${PAGE}/api.js`);
 const { grouped, product, profitOf, readingsOf, shareOf, trimmed } = await import(`${PAGE}/figures.js`);
 const { Source } = await import(`${PAGE}/freshness.js`);
 const { Lists } = await import(`${PAGE}/lists.js`);
+const { News } = await import(`${PAGE}/news.js`);
 const { Poll } = await import(`${PAGE}/poll.js`);
 const { FUTURES, SPOT } = await import(`${PAGE}/products.js`);
 const { Operator } = await import(`${PAGE}/operator.js`);
 const { Ticket } = await import(`${PAGE}/ticket.js`);
+const { Trader } = await import(`${PAGE}/trader.js`);
 
 const trade = (id, price) => ({ id, price, qty: "1", time: 0, isBuyerMaker: true });
 const depth = (lastUpdateId, bid) => ({ lastUpdateId, bids: [[bid, "2"]], asks: [] });
@@ -169,10 +171,12 @@ function submit(id, values = {}) {
 const tellTime = () => answer("time", { serverTime: 1 });
 const signer = await Signer.create("key", "secret");
 const ACME = { symbol: "ACME", base: "ACME", quote: "USD", tick: "0.01", lot: "1", phase: "continuous" };
-const PLACED = { orderId: 3, status: "NEW", executedQty: "0" };
+const PLACED = { orderId: 3, side: "BUY", type: "LIMIT", status: "NEW", origQty: "5", executedQty: "0" };
 byId("order-form").elements.type.value = "LIMIT";
 byId("order-form").elements.side.value = "BUY";
-new Ticket(signer, () => {}).show(ACME);
+// A trader without polls and sockets.
+const trader = Object.assign(Object.create(Trader.prototype), { signer, news: new News(signer) });
+new Ticket(trader).show(ACME);
 
 test("a second click while an order is in flight is not another order", async () => {
   const told = submit("order-form", { quantity: "5", price: "99.00" });
@@ -191,7 +195,7 @@ test("an order is repeated with the same bytes until its outcome is known", asyn
   const busy = [[{ code: -1007 }, 408], [{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
   for (const [last, status, words] of [
     [PLACED, 200, /^Order 3/],
-    [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^Not placed: too low.$/],
+    [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^Buy ACME – Not placed: too low.$/],
     [{ code: -1021 }, 400, /may have been placed/],
     [{ code: -2015 }, 401, /may have been placed/],
   ]) {
@@ -227,7 +231,7 @@ test("a refusal is not an unknown outcome, and tells its end", async () => {
     const told = submit("order-form");
     await tellTime();
     await answer("order", { code: -1003, msg: "Too many.", data: { serverTime: 1000, retryAfter: 61_000 } }, status);
-    assert.match(told.textContent, /^Not placed: Too many; refused until .*\d\d:\d\d:\d\d\. If .* may have taken effect/);
+    assert.match(told.textContent, /Not placed: Too many; refused until .*\d\d:\d\d:\d\d\. If .* may have taken effect/);
     assert.equal(requests.length, 0);
   }
 });
@@ -253,7 +257,7 @@ test("a panel is old while one of its reads fails or is late", async (context) =
 test("an event that comes during a read is not lost", async (context) => {
   clockOf(context);
   let shown;
-  const lists = new Lists(signer, {}, (_balances, orders) => (shown = orders.map(({ orderId }) => orderId)));
+  const lists = new Lists(signer, trader.news, {}, (_balances, orders) => (shown = orders.map(({ orderId }) => orderId)));
   const terms = { e: "executionReport", S: "BUY", o: "LIMIT", f: "GTC", p: "9", P: "0", q: "1", z: "0", l: "0", O: 1 };
   lists.begin(ACME);
   lists.read();

@@ -29,7 +29,7 @@ const ORDER = {
   Order: ({ orderId }) => idCell(orderId),
   Time: ({ time }) => [timeOf(time), "quiet"],
   Side: (order) => sideCell(order.side === "BUY"),
-  Type: (order) => [`${kindOf(order)}${order.reduceOnly ? "\nreduce-only" : ""}`, order.type === "LIQUIDATION" ? "sell" : ""],
+  Type: (order) => [`${kindOf(order).join(", ")}${order.reduceOnly ? "\nreduce-only" : ""}`, order.type === "LIQUIDATION" ? "sell" : ""],
   Price: (order) => {
     const { price, stopPrice } = order;
     const limitOrAverage = Number(price) ? grouped(price) : averageOf(order) > 0 && mean(averageOf(order));

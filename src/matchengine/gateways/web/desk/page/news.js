@@ -1,7 +1,7 @@
 // Tells a trader what becomes of the account's orders in all markets, and replaces what is no longer true.
 
 import { isShown, notify } from "./notices.js";
-import { isOpen, isSetback, sentenceOf } from "./states.js";
+import { isMassCancel, isOpen, isSetback, sentenceOf } from "./states.js";
 
 /** Orders whose states are remembered.  The response to a click must still find its own among those of a bot. */
 const KEPT = 1000;
@@ -9,12 +9,19 @@ const KEPT = 1000;
 /** A conditional order and the order that it enters are one matter. */
 const subjectOf = ({ orderId, triggeredBy }) => `order ${triggeredBy || orderId}`;
 
+/** Whether the trader would otherwise not know. */
+function isNews(state) {
+  if (state.reason || state.triggeredBy || state.report === "TRIGGERED") return true;
+  if (state.status === "CANCELED") return isMassCancel(state);
+  return state.report === "TRADE" || !isOpen(state);
+}
+
 export class News {
   constructor(signer) {
     this.signer = signer;
     /** The latest state of each subject, the oldest first. */
     this.states = new Map();
-    /** By subjects, why a request of this page has ended an order; the exchange knows only that it was asked to. */
+    /** By subjects, the reasons that this page knows and the exchange's reports lack. */
     this.causes = new Map();
     /** Of the last report that was heard of; null before the first. */
     this.sequence = null;
@@ -22,6 +29,8 @@ export class News {
     this.followed = null;
     /** The subjects of the orders that this page is cancelling together. */
     this.cancelled = new Set();
+    /** The mass cancels that a block may explain. */
+    this.unexplained = [];
   }
 
   /** Take the state from an event. */
@@ -32,7 +41,8 @@ export class News {
     this.states.delete(subject);
     this.states.set(subject, state);
     if (this.states.size > KEPT) this.states.delete(this.states.keys().next().value);
-    this.tell(state, this.isNews(state));
+    if (isMassCancel(state)) this.unexplained.push(state);
+    this.tell(state, isNews(state));
   }
 
   /** Tell what has happened while no events came.  Call it whenever they begin. */
@@ -48,18 +58,12 @@ export class News {
     this.sequence = latest;
   }
 
-  /** Whether the trader would otherwise not know. */
-  isNews(state) {
-    if (state.reason || state.triggeredBy || state.report === "TRIGGERED") return true;
-    if (state.status === "CANCELED") return !state.isRequested && !this.cancelled.delete(subjectOf(state));
-    return state.report === "TRADE" || !isOpen(state);
-  }
-
-  tell(state, isNews) {
+  /** Replace all that is shown about an order.  With `needsNotice`, it gets a notice even if it has none. */
+  tell(state, needsNotice) {
     const { followed } = this;
     const subject = subjectOf(state);
     const told = [sentenceOf(state), isSetback(state)];
-    if (isNews || isShown(subject)) notify(...told, subject);
+    if (needsNotice || isShown(subject)) notify(...told, subject);
     if (!followed) return;
     if (state.clientOrderId === followed.clientId) followed.subject = subject;
     if (subject === followed.subject) followed.tell(...told);
@@ -78,9 +82,19 @@ export class News {
     return heard?.sequence > sequence ? this.explained(heard) : state;
   }
 
-  /** A state with the reason that only this page knows. */
+  /** A state with what only this page knows. */
   explained(state) {
-    return { ...state, reason: state.reason || this.causes.get(subjectOf(state)) };
+    const subject = subjectOf(state);
+    const isRequested = state.isRequested || this.cancelled.has(subject);
+    return { ...state, isRequested, reason: state.reason || this.causes.get(subject) };
+  }
+
+  /** Give a reason to states that were told without one. */
+  explain(states, reason) {
+    for (const state of states) {
+      this.causes.set(subjectOf(state), reason);
+      this.tell(this.explained(state), true);
+    }
   }
 
   /** The trader is cancelling these orders together, and needs no notice for each. */

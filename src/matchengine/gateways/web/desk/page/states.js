@@ -58,13 +58,13 @@ const REASONS = {
 
 export const typeInWords = (type) => TYPES[type] ?? inWords(type);
 
-/** An order's type as the form calls it, followed by its time in force unless that is the usual one. */
+/** An order's type as the form calls it, and then its time in force unless that is the usual one. */
 export function kindOf({ type, timeInForce, price }) {
-  if (timeInForce === "GTX") return TIMES.GTX;
+  if (timeInForce === "GTX") return [TIMES.GTX];
   // In spot, this type has no limit.
   const name = typeInWords(type === "TAKE_PROFIT" && !Number(price) ? "TAKE_PROFIT_MARKET" : type);
   const isUsual = timeInForce === "GTC" || (timeInForce === "IOC" && !Number(price)) || type === "LIQUIDATION";
-  return isUsual || !TIMES[timeInForce] ? name : `${name}, ${TIMES[timeInForce].toLowerCase()}`;
+  return isUsual || !TIMES[timeInForce] ? [name] : [name, TIMES[timeInForce].toLowerCase()];
 }
 
 /** A response or a row of Binance's routes as a state, which lacks the reason.  `market` is a row of `/markets`. */
@@ -82,11 +82,16 @@ export const isOpen = ({ status }) => status === "NEW" || status === "PARTIALLY_
 /** Whether the exchange has ended or cut an order in a way that its trader did not expect. */
 export const isSetback = ({ reason }) => Boolean(reason) && !(reason in FORESEEN);
 
+/** The exchange gives no reason if it cancels all orders of an account or a market, whoever has asked for that. */
+export const isMassCancel = ({ report, reason, isRequested }) => report === "CANCELED" && !reason && !isRequested;
+
 export const statusOf = (state) => (isOpen(state) && !state.isWorking ? "Waiting" : (STATUSES[state.status] ?? inWords(state.status)));
 
 /** Why an order has ended or was cut, or "". */
-export function reasonOf({ reason, report, status, timeInForce }) {
+export function reasonOf(state) {
+  const { reason, report, status, timeInForce } = state;
   if (reason) return REASONS[reason] ?? `of the rule "${inWords(reason).toLowerCase()}"`;
+  if (isMassCancel(state)) return "all your orders were cancelled, by an operator or with your key";
   if (status !== "EXPIRED" || !report) return "";
   return timeInForce === "DAY" ? "the trading day was over" : "its time was up";
 }
@@ -96,7 +101,9 @@ export function nameOf(state) {
   const { orderId, side, origQty, closePosition, market, price, stopPrice } = state;
   const quantity = closePosition && Number(stopPrice) ? "the whole position in" : grouped(origQty);
   const limit = Number(price) ? ` at ${grouped(price)}` : "";
-  return `Order ${orderId}, ${side.toLowerCase()} ${quantity} ${market}, ${kindOf(state).toLowerCase()}${limit}`;
+  const [type, time] = kindOf(state);
+  const terms = `${type.toLowerCase()}${limit}${time ? ` (${time})` : ""}`;
+  return `Order ${orderId}, ${side.toLowerCase()} ${quantity} ${market}, ${terms}`;
 }
 
 /** The sentence about an order in this state. */
@@ -122,8 +129,9 @@ function outcomeOf(state) {
   return filled ? `${filled}; the rest is ${end}` : end;
 }
 
-function waitingOf({ isWorking, stopPrice, type }) {
-  if (isWorking) return "open, nothing filled yet";
+function waitingOf({ isWorking, stopPrice, type, timeInForce }) {
+  const isMarketInAuction = type === "MARKET" && ["DAY", "OPG", "CLS"].includes(timeInForce);
+  if (isWorking && !isMarketInAuction) return "open, nothing filled yet";
   if (Number(stopPrice)) return `waits for ${grouped(stopPrice)}`;
   return type.startsWith("TRAILING") ? "follows the price" : "waits for the auction";
 }

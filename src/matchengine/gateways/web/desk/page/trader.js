@@ -129,7 +129,12 @@ export class Trader {
   }
 
   async readRestrictions() {
+    const cancels = this.news.unexplained.splice(0);
     const { blocked, frozen } = await this.signer.read("/restrictions");
+    if (cancels.length && (blocked || frozen)) {
+      this.news.explain(cancels, blocked ? "ACCOUNT_BLOCKED" : "ACCOUNT_FROZEN");
+      this.lists.draw();
+    }
     byId("blocked").hidden = !blocked && !frozen;
     setText("blocked", (blocked && BLOCKED) || (frozen && FROZEN) || "");
   }
