@@ -20,7 +20,7 @@ PAIR, CONTRACT = "BTCUSDT", "BTCUSDT-PERP"
 ANSWER = "#order-form [name=answer]"
 NEW_ORDERS = re.compile(r"/api/v3/order\?")
 ETHER = 'instruments.ETHUSDT = { base = "ETH", quote = "USDT", tick = "0.01", lot = "0.001" }'
-#: Calls back when the list has a row more, before anything else can happen.
+#: Clicks where "Cancel" was, as soon as the list has moved.  Returns whether the click was let through.
 CLICK_AFTER_MOVE = """() => new Promise((resolve) => {
   const { x, y, width, height } = document.querySelector("#orders [value=Cancel]").getBoundingClientRect();
   new MutationObserver((_, observer) => {
@@ -288,7 +288,7 @@ async def test_a_halt_a_block_and_a_revoked_key_reach_the_open_page(trading, ven
         await page.locator("#symbol").select_option(CONTRACT)
         # Nothing may depend on the slow reading of the lists.
         await has(page, "#orders", "No open orders")
-        await page.route(re.compile("/api/v3/account"), lambda _route: None)
+        await page.route(re.compile("/api/v3/account|Orders"), lambda _route: None)
         bid(bot, "49001")
         admin.set_limits(bot.key.account, blocked=True)
         await has(page, "#notice", "BTCUSDT, limit at 49,001.00: cancelled, because the account was blocked.")

@@ -33,7 +33,7 @@ const ORDER = {
   Price: (order) => {
     const { price, stopPrice } = order;
     const limitOrAverage = Number(price) ? grouped(price) : averageOf(order) > 0 && mean(averageOf(order));
-    return [limitOrAverage, Number(stopPrice) && `stop ${grouped(stopPrice)}`].filter(Boolean).join("\n") || "–";
+    return [limitOrAverage, Number(stopPrice) && `stop\u00a0${grouped(stopPrice)}`].filter(Boolean).join("\n") || "–";
   },
   Quantity: ({ origQty, closePosition, stopPrice }) => (closePosition && Number(stopPrice) ? "Whole position" : grouped(origQty)),
   Filled: ({ executedQty }) => grouped(executedQty),

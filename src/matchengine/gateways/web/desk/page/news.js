@@ -11,9 +11,9 @@ const subjectOf = ({ orderId, triggeredBy }) => `order ${triggeredBy || orderId}
 
 /** Whether the trader would otherwise not know. */
 function isNews(state) {
-  if (state.reason || state.triggeredBy || state.report === "TRIGGERED") return true;
+  if (state.reason) return true;
   if (state.status === "CANCELED") return isMassCancel(state);
-  return state.report === "TRADE" || !isOpen(state);
+  return ["TRADE", "TRIGGERED"].includes(state.report) || !isOpen(state);
 }
 
 export class News {
@@ -21,13 +21,13 @@ export class News {
     this.signer = signer;
     /** The latest state of each subject, the oldest first. */
     this.states = new Map();
-    /** By subjects, the reasons that this page knows and the exchange's reports lack. */
+    /** By order ids, the reasons that this page knows and the exchange's reports lack. */
     this.causes = new Map();
     /** Of the last report that was heard of; null before the first. */
     this.sequence = null;
     /** The order of the form: its `clientId`, its `subject` once that is known, and the form's `tell`. */
     this.followed = null;
-    /** The subjects of the orders that this page is cancelling together. */
+    /** The ids of the orders that this page is cancelling together. */
     this.cancelled = new Set();
     /** The mass cancels that a block may explain. */
     this.unexplained = [];
@@ -42,6 +42,8 @@ export class News {
     this.states.set(subject, state);
     if (this.states.size > KEPT) this.states.delete(this.states.keys().next().value);
     if (isMassCancel(state)) this.unexplained.push(state);
+    // A blocked account places no order.
+    else if (state.report === "NEW") this.unexplained = [];
     this.tell(state, isNews(state));
   }
 
@@ -76,29 +78,27 @@ export class News {
 
   /** The state in a response, unless an event has told one since `sequence`, when the request was sent. */
   newest(state, sequence) {
-    const subject = subjectOf(state);
-    if (state.reason) this.causes.set(subject, state.reason);
-    const heard = this.states.get(subject);
-    return heard?.sequence > sequence ? this.explained(heard) : state;
+    if (state.reason) this.causes.set(state.orderId, state.reason);
+    const heard = this.states.values().find(({ orderId, triggeredBy }) => [orderId, triggeredBy].includes(state.orderId));
+    return heard?.sequence > sequence ? this.explained(heard) : { ...state, triggeredBy: heard?.triggeredBy };
   }
 
   /** A state with what only this page knows. */
   explained(state) {
-    const subject = subjectOf(state);
-    const isRequested = state.isRequested || this.cancelled.has(subject);
-    return { ...state, isRequested, reason: state.reason || this.causes.get(subject) };
+    const isRequested = state.isRequested || this.cancelled.has(state.orderId);
+    return { ...state, isRequested, reason: state.reason || this.causes.get(state.orderId) };
   }
 
   /** Give a reason to states that were told without one. */
   explain(states, reason) {
     for (const state of states) {
-      this.causes.set(subjectOf(state), reason);
+      this.causes.set(state.orderId, reason);
       this.tell(this.explained(state), true);
     }
   }
 
   /** The trader is cancelling these orders together, and needs no notice for each. */
   expectCancels(orders) {
-    this.cancelled = new Set(orders.map(subjectOf));
+    this.cancelled = new Set(orders.map(({ orderId }) => orderId));
   }
 }

@@ -7,8 +7,11 @@ const SHORT_ID_DIGITS = 6;
 
 export const sideCell = (isBuy) => (isBuy ? ["Buy", "buy"] : ["Sell", "sell"]);
 
-/** An id as long as Binance's shows only its end, and all digits under the pointer. */
-export function idCell(id) {
-  const title = String(id);
-  return title.length > MAX_ID_DIGITS ? element("span", { title }, `…${title.slice(-SHORT_ID_DIGITS)}`) : title;
+/** An id as long as Binance's shows only its end. */
+export function shortId(id) {
+  const digits = String(id);
+  return digits.length > MAX_ID_DIGITS ? `…${digits.slice(-SHORT_ID_DIGITS)}` : digits;
 }
+
+/** With all digits under the pointer. */
+export const idCell = (id) => element("span", { title: String(id) }, shortId(id));

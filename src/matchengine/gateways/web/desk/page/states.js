@@ -2,6 +2,7 @@
 
 import { inWords } from "./dom.js";
 import { grouped, inFull, inSteps } from "./figures.js";
+import { shortId } from "./orders.js";
 
 const TYPES = {
   LIMIT_MAKER: "Post-only",
@@ -103,7 +104,7 @@ export function nameOf(state) {
   const limit = Number(price) ? ` at ${grouped(price)}` : "";
   const [type, time] = kindOf(state);
   const terms = `${type.toLowerCase()}${limit}${time ? ` (${time})` : ""}`;
-  return `Order ${orderId}, ${side.toLowerCase()} ${quantity} ${market}, ${terms}`;
+  return `Order ${shortId(orderId)}, ${side.toLowerCase()} ${quantity} ${market}, ${terms}`;
 }
 
 /** The sentence about an order in this state. */
