@@ -10,9 +10,11 @@ from contextlib import asynccontextmanager
 import pytest
 from futures_callers import Bot, futures_venue
 from page_browser import chromium, click, flaws_at_both_widths, has, log_in, open_browser
+from running_gateway import KEYS
 
 from matchengine.gateways.web.server.keys import remove_key
 from matchengine.v1.exchange_pb2 import PHASE_CONTINUOUS, PHASE_HALTED, PHASE_OPENING_AUCTION
+from matchengine.venue.client.exchange import SELL
 from missing import require_packages
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
@@ -296,7 +298,7 @@ async def test_a_halt_a_block_and_a_revoked_key_reach_the_open_page(trading, ven
         admin.set_limits(bot.key.account, blocked=False)
         await page.locator("#blocked").wait_for(state="hidden")
 
-        remove_key(next(venue.directory.rglob("*keys*")), bot.key.key)
+        remove_key(venue.directory / KEYS, bot.key.key)
         await has(page, "#key-form", "Logged out")
 
 
@@ -334,6 +336,9 @@ async def test_the_form_offers_what_an_auction_accepts(trading, venue, admin):
         await has_times(page, *resting, "At the open")
         await order(page, "Buy", "Market", quantity="0.002")
         await has(page, ANSWER, "buy 0.002 BTCUSDT, market (day): waits for the auction.")
+        admin.deposit(1, "BTC", "1")
+        admin.new_order(PAIR, SELL, "0.001", "49980", cl_ord_id="crossing")
+        await has(page, "#spread", "crossed by 10.00")
         await order(page, "Buy", "Limit", "At the open", quantity="0.001", price="49000")
         await has(page, "#orders tr", "Limit, at the open")
         admin.set_rules(PAIR, phase=PHASE_CONTINUOUS)

@@ -349,7 +349,9 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation[Desk]]
     routes = [Route("/", _GET, page_file), Route("/page/{name:path}", _GET, page_file)]
     routes += _routes_of(gateway.spot, gateway.spot, OPERATIONS)
     routes += _routes_of(gateway.futures, gateway.futures, FUTURES_OPERATIONS)
-    routes += _routes_of(gateway.spot, gateway.desk, [*PAGE_OPERATIONS, *ORDER_OPERATIONS, *OPERATOR_OPERATIONS, *controls])
+    routes += _routes_of(
+        gateway.spot, gateway.desk, [*PAGE_OPERATIONS, *ORDER_OPERATIONS, *OPERATOR_OPERATIONS, *controls]
+    )
     # Clients that know Binance's other markets ask for them at their start; there are none.
     routes.append(Route("/dapi/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})))
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]

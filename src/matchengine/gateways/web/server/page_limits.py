@@ -16,7 +16,7 @@ PAGE_HEADER: Final = "X-Matchengine-Page"
 PAGE_PATH: Final = "/page"
 #: After a login, that header has the signature of this text.  It lacks a timestamp, so it cannot pass for a request.
 _SIGNED_TEXT: Final = "page"
-#: Requests in a minute.  A page sends about 100 with a key, and 40 to 60 without one.
+#: Requests in a minute.  A page sends about 180 with a key, and 40 to 60 without one.
 _OF_KEY: Final = 600
 _OF_ADDRESS: Final = 6000
 _PAGE_OF: Final = "the page of "

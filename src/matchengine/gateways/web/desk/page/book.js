@@ -87,5 +87,7 @@ function beforeWalls(...sides) {
 
 function spread([bid], [ask]) {
   if (!bid || !ask) return `no orders on ${bid || ask ? "one side" : "either side"}`;
-  return `spread ${grouped((ask.price - bid.price).toFixed(decimalsOf(ask.price)))}`;
+  const distance = grouped(Math.abs(ask.price - bid.price).toFixed(decimalsOf(ask.price)));
+  // An auction collects orders that cross.
+  return `${ask.price - bid.price < 0 ? "crossed by" : "spread"} ${distance}`;
 }
