@@ -7,8 +7,7 @@ from matchengine.gateways.web.futures.errors import rejection
 from matchengine.gateways.web.futures.order_requests import POSITION_SIDES, TIMES_IN_FORCE, WITH_POSITION
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.numbers import amount, fixed, milliseconds, plain
-from matchengine.gateways.web.server.order_states import UNTRIGGERED
-from matchengine.gateways.web.server.order_terms import SELF_TRADE_NAMES, SIDE_NAMES
+from matchengine.gateways.web.server.order_terms import SELF_TRADE_NAMES, SIDE_NAMES, UNTRIGGERED
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id, is_open
 

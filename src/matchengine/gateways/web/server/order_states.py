@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from matchengine.gateways.web.server.binance_ids import shown_report
 from matchengine.gateways.web.server.numbers import milliseconds
-from matchengine.gateways.web.server.order_terms import SIDE_NAMES
+from matchengine.gateways.web.server.order_terms import SIDE_NAMES, UNTRIGGERED
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id
@@ -22,8 +22,6 @@ _TIMES_IN_FORCE: Final[dict[int, str]] = {
     pb.TIME_IN_FORCE_AT_THE_OPENING: "OPG",
     pb.TIME_IN_FORCE_AT_THE_CLOSE: "CLS",
 }
-#: A conditional order that expires for another reason has triggered, and its order was rejected.
-UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
 
 
 def is_about_order(report: ReportRow) -> bool:

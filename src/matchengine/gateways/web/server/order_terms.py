@@ -19,6 +19,8 @@ SELF_TRADE_NAMES: Final[dict[int, str]] = {value: name for name, value in SELF_T
 BAD_TYPE: Final = ApiError(-1116, "Invalid orderType.")
 BAD_TIME_IN_FORCE: Final = ApiError(-1115, "Invalid timeInForce.")
 _BAD_SIDE: Final = ApiError(-1117, "Invalid side.")
+#: A conditional order that expires for another reason has triggered, and its order was rejected.
+UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
 
 
 def side_of(parameters: Parameters) -> pb.Side:
