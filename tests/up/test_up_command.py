@@ -1,5 +1,6 @@
 """``matchengine up`` as the manual shows it, and through what can happen to its processes."""
 
+import asyncio
 import csv
 import json
 import os
@@ -244,6 +245,30 @@ async def test_the_proposed_instrument_is_one_that_trades(tmp_path):
     file = read_venue("venue.toml", 'instruments = { SHUT.phase = "closed", OPEN.lot = "1" }')
     async with embed_venue(file, tmp_path, print) as venue:
         assert "book OPEN" in _welcome(venue)
+
+
+async def test_a_venue_without_a_market_proposes_a_command_that_works(tmp_path):
+    async with embed_venue(read_venue("venue.toml", "assets.EUR.decimals = 2"), tmp_path, print) as venue:
+        proposed = _welcome(venue).partition("In another shell, try:\n")[2].splitlines()[0].split()
+        assert (await asyncio.to_thread(run_here, *proposed[proposed.index("instrument") :])).code == 0
+
+
+@pytest.mark.ci
+def test_the_ranking_has_the_names_of_the_roster_or_says_that_it_lacks_them(tmp_path, monkeypatch):
+    (tmp_path / "roster.csv").write_text("name\nZoë Müller\n", encoding="utf-8")
+    (tmp_path / "crypto.toml").write_text("""
+        venue = { nodes = 1, port = 0, web = "127.0.0.1:0" }
+        accounts.student = { number = 1, count = 2, roster = "roster.csv", key = true }
+    """)
+    with started(tmp_path) as (_, ready):
+        command = "ranking", "1-2", "--csv", "--addresses", ready["nodes"][0]
+        monkeypatch.chdir(tmp_path)
+        beside = run_here(*command)
+        monkeypatch.chdir(tmp_path / "crypto-data" / "node1")
+        elsewhere = run_here(*command)
+    assert (",1,Zoë Müller," in beside.out, beside.err) == (True, "")
+    assert "Zoë" not in elsewhere.out
+    assert "the names from a roster or the page are missing; name it with --keys" in elsewhere.err
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,10 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Address
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
 from matchengine.cli.rows import TableRows
 from matchengine.errors import GapError
+from matchengine.gateways.web.desk.names import read_names
 from matchengine.gateways.web.desk.profit import Contest
+from matchengine.replication.client.nodes.connecting import parse_addresses
+from matchengine.up.directory import running_directory
 from matchengine.util.printable import json_line
 from matchengine.venue.client.actions import Action, actions_in
 from matchengine.venue.client.arguments import ranked_accounts, time_ns
@@ -50,11 +53,15 @@ def ranking(
         The quote asset to assume for an instrument that has no assets and whose symbol names none, such as `ACME`.
     keys
         The web gateway's key file. The accounts' names, which come from a roster or were entered on the trading page,
-        are read from the same directory.
+        are read from the same directory. If `matchengine up` runs this cluster with its data in the working directory,
+        the default is that venue's key file.
 
     """
     require_one_format(json=json, csv=csv)
     ranked = ranked_accounts("ACCOUNTS", accounts)
+    # By identity: a file that the user has named never stands for another one.
+    if keys is DEFAULT_WEB_KEYS and (directory := running_directory(parse_addresses(addresses))):
+        keys = directory / keys
     found = with_reader(addresses, tls, lambda reader: Contest(reader, ranked, asset, quote, keys).ranking())
     if json:
         print(json_line(found))
@@ -68,6 +75,8 @@ def ranking(
         complain(f"left out: {reason}")
     if found.left_out:
         complain("the ranking is incomplete")
+    if not (keys.exists() or read_names(keys)):
+        complain(f"{keys} does not exist, so the names from a roster or the page are missing; name it with --keys")
     return Exit.OK
 
 

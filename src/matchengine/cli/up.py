@@ -198,9 +198,9 @@ def _welcome(venue: DeclaredVenue) -> str:
             lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
             lines += [f"  secret  {key.secret}"] if key.secret else []
     lines.append("In another shell, try:")
-    if venue.first_symbol:
-        target = [] if nodes[0] == DEFAULT_ADDRESSES else ["--addresses", nodes[0]]
-        lines.append(f"  {_command('book', venue.first_symbol, *target)}")
+    target = [] if nodes[0] == DEFAULT_ADDRESSES else ["--addresses", nodes[0]]
+    first_step = ("book", venue.first_symbol) if venue.first_symbol else ("instrument", "list")
+    lines.append(f"  {_command(*first_step, *target)}")
     if file.up.test:
         lines.append(f"  {_command('test', 'advance', '--hours', '1', '--file', str(file.path))}")
     if venue.children:

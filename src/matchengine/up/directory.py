@@ -1,7 +1,7 @@
 """The directory of a venue: one ``up`` at a time uses it, and it keeps the addresses from one start to the next."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -60,6 +60,15 @@ def running_addresses(directory: Path) -> VenueAddresses | None:
     with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open("rb") as children:
         if not system.try_lock(children.fileno()):
             return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=prepared(VenueAddresses))
+    return None
+
+
+def running_directory(nodes: Collection[str]) -> Path | None:
+    """The directory of the running venue that has one of these nodes, if that is the working directory or in it."""
+    for path in Path(_ADDRESSES), *Path().glob(f"*/{_ADDRESSES}"):
+        with suppress(OSError):  # as for the venue of another user
+            if (running := running_addresses(path.parent)) and set(running.nodes).intersection(nodes):
+                return path.parent
     return None
 
 

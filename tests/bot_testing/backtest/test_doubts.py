@@ -258,3 +258,43 @@ def test_an_early_end_names_what_is_left_open():
     assert "after 10% of the run" in ending.text
     assert "It left long 0.0999 BTC, 1 open order." in ending.text
     assert "example.com:443" in blocked.text
+
+
+DEEP = (*STILL[:4], 100_000)
+RICH = {"USDT": "90000000"}
+
+
+@pytest.mark.parametrize("is_futures", [False, True])
+@pytest.mark.parametrize(("quantity", "doubts"), [(4, set()), (9, {"large_order"}), (50, {"large_order"})])
+def test_a_market_order_fills_in_full_and_is_doubted_if_it_is_large(is_futures, quantity, doubts):
+    with backtest(write_candles("BTCUSDT.csv", [DEEP] * 6), is_futures=is_futures, funds=RICH) as run:
+        orders = [("BUY", quantity), ("SELL", 2 * quantity if is_futures else quantity - 1)]
+        for side, size in orders:
+            run.order(side, size)
+            run.wait(minutes=1)
+        report = run.report()
+    fills = report.results.fills
+    assert [(side, sum(each.quantity for each in fills if str(each.side) == side)) for side, _ in orders] == orders
+    assert max(abs(each.price - 60_000) for each in fills) <= 61
+    assert {*counts(report)} == doubts
+
+
+def test_a_market_order_beyond_even_the_deep_book_is_doubted():
+    rows = [(100, 101, 99, 100, 10**9)] * 5
+    with backtest(write_candles("SOLUSDT.csv", rows), is_futures=True, funds=RICH) as run:
+        run.send("POST", "leverage", symbol="SOLUSDT", leverage=5)
+        run.order("BUY", 600_000, symbol="SOLUSDT")
+        report = run.report()
+    assert 500_000 < sum(each.quantity for each in report.results.fills) < 600_000
+    assert counts(report)["unfilled"] == 1
+
+
+def test_the_rest_of_an_amount_or_of_a_closing_order_is_no_lack_of_the_book():
+    with backtest(write_candles("BTCUSDT.csv", [DEEP] * 5)) as run:
+        run.send("POST", "order", symbol="BTCUSDT", side="BUY", type="MARKET", quoteOrderQty="1000.01")
+        run.send("POST", "order", symbol="BTCUSDT", side="SELL", type="MARKET", quoteOrderQty="500.01")
+        assert counts(run.report()) == {}
+    with backtest(write_candles("BTCUSDT.csv", [DEEP] * 5), is_futures=True) as run:
+        run.order("BUY", "0.01")
+        run.order("SELL", "0.02", reduceOnly="true")
+        assert counts(run.report()) == {}

@@ -206,6 +206,24 @@ def test_dust_is_no_position():
     assert (results.figures.time_in_market, results.positions, len(results.open_trades)) == (0.25, [], 1)
 
 
+def test_a_trade_is_opened_at_its_first_entry_however_small():
+    fills = [fill(0, "A", 1, 100), fill(1, "A", 5, 100), fill(2, "A", -4, 100), fill(3, "A", 3, 100)]
+    results = run([market("A", *[100] * 4)], fills)
+    assert [trade.opened for trade in results.closed_trades + results.open_trades] == [at(0), at(1)]
+
+
+@pytest.mark.parametrize(("first", "day"), [("2.5", 2), ("3", 0)])
+def test_the_dust_of_the_trade_before_opens_no_trade(first, day):
+    """The smallest order is 1."""
+    sides = (pb.SIDE_BUY, pb.SIDE_SELL) * 2
+    fills = [
+        Fill("AUSDT", side, Decimal(100), Decimal(quantity), Decimal(0), "USDT", False, number, "", at(number))
+        for number, (side, quantity) in enumerate(zip(sides, (first, 2, 2, 2), strict=True))
+    ]
+    results = run([market("AUSDT", *[100] * 4, coin="A")], fills)
+    assert [trade.opened for trade in results.closed_trades] == [at(0), at(day)]
+
+
 def test_an_empty_run_omits_the_figures_for_which_it_has_too_little():
     results = run([market("A", 100)], [], days=0)
     assert not {"win_rate", "profit_factor", "sharpe", "sortino", "time_in_market"} & {*shown(results)}

@@ -289,10 +289,10 @@ def test_profit_is_that_of_trades_after_fees_whatever_else_has_moved(desk):
     table = """\
 rank,account,name,profit,asset
 1,1,alice,17.58,USD
-2,4,class,0.00,USD
-2,5,,0.00,USD
-4,3,'007,-1.00,USD
-5,2,'MAR26,-20.84,USD
+2,3,'007,-1.00,USD
+3,2,'MAR26,-20.84,USD
+4,4,class,0.00,USD
+4,5,,0.00,USD
 """
     with urllib.request.urlopen(f"{desk.base}/ranking.csv") as response:
         assert (response.headers.get_content_type(), response.read().decode()) == ("text/csv", table)
@@ -301,6 +301,7 @@ rank,account,name,profit,asset
     head, best = desk.command("ranking", "1").out.splitlines()
     assert (head, best) == ("rank  account  name   profit in USD", "   1        1  alice          17.58")
     position = {"quantity": "6", "avgBuyPrice": "100.0000", "avgSellPrice": "105.0000", "fees": "2.42"}
+    position |= {"base": "ACME", "bought": "10", "sold": "4", "baseFees": "0", "held": "6"}
     assert desk.signed("GET", "/positions", desk.key(1)) == [
         {"symbol": "ACME", **position, "lastPrice": "105.00", "profit": "47.58", "asset": "USD"}
     ]

@@ -122,7 +122,7 @@ async def buy_on_a_phone(trader):
     await trader.click("#send")
     await has(trader, "#order-form", "filled 0.00012 of 0.00012 at 60,000.01.")
     await has(trader, "#balances tr", "USDT992.7927988")
-    await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.0072 USDT")  # noqa: RUF001
+    await has(trader, "#positions tr", "at 60,000.01–0.0072 USDT0.00012last 60,000.01-0.0072 USDT")  # noqa: RUF001
     await trader.get_by_role("radio", name="Fills").check()
     await has(trader, "#fills tr", "60,000.010.000120.0072 USDT")
     assert await flaws_at_both_widths(trader) == []
@@ -168,7 +168,7 @@ async def halt_and_block(operator, trader):
 async def see_the_ranking(page):
     await page.get_by_role("link", name="Ranking").click()
     await has(page, "#ranking li", "alice-0.0072")
-    await has(page, "#ranking li:first-child", "1Account 60.00")
+    await has(page, "#ranking li:last-child", "Account 6no trades")
     await has(page, "#about", f"{SYMBOL} at 60,000.01")
     assert await flaws_at_both_widths(page) == []
     async with page.expect_download() as download:

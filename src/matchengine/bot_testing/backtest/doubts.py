@@ -29,6 +29,7 @@ from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.numbers import ZERO, short, total
 from matchengine.up.flows.candle_file import FileCandle
 from matchengine.up.flows.funding_file import USUAL_PERIOD_MS
+from matchengine.up.flows.mover_batch import BOOK_NOTIONAL
 from matchengine.up.venue_file.model import CandleFlow
 from matchengine.util.times import as_ms, from_ms, minute
 from matchengine.v1 import exchange_pb2 as pb
@@ -209,6 +210,7 @@ class _Run:
             f"took more than {_LARGE_SHARE:.0%} of a candle's real volume",
             "Trade smaller amounts (--funds), or a market with more volume.",
         )
+        yield from self._about_large_orders()
         yield from self._of_fills(
             "touch",
             [each for each in fills if _is_at_touch(each)],
@@ -236,6 +238,28 @@ class _Run:
                 )
         yield from self._about_races()
         yield from self._about_paths()
+
+    def _about_large_orders(self) -> Iterator[Doubt]:
+        remedy = "Trade smaller amounts (--funds), or divide the orders over time."
+        takers = [each for each in self._fills if not (each.fill.is_maker or _is_liquidation(each.fill))]
+        # Orders of one instant meet the same book.
+        notionals = defaultdict[tuple[object, ...], Decimal](Decimal)
+        for each in takers:
+            notionals[_sweep_of(each.fill)] += each.fill.price * each.fill.quantity
+        yield from self._of_fills(
+            "large_order",
+            [each for each in takers if notionals[_sweep_of(each.fill)] > BOOK_NOTIONAL],
+            f"took more than {BOOK_NOTIONAL:,} of the quote asset at once, from a made-up book that is deep near "
+            "the price. A real one may give worse prices",
+            remedy,
+        )
+        if symbols := self._results.unfilled:
+            names = _listed(map(futures_name, symbols))
+            text = (
+                f"{_counted(len(symbols), 'market order')} in {names} did not fill in full, because the made-up book "
+                "had no more. From then on, the bot had another position than it had asked for."
+            )
+            yield Doubt("unfilled", len(symbols), text, remedy)
 
     def _about_races(self) -> Iterator[Doubt]:
         candles: list[tuple[int, str]] = []
@@ -512,6 +536,10 @@ def _of_candles(
 
 def _is_liquidation(fill: Fill) -> bool:
     return isinstance(fill, FuturesFill) and fill.is_liquidation
+
+
+def _sweep_of(fill: Fill) -> tuple[object, ...]:
+    return fill.symbol, fill.side, fill.time
 
 
 def _is_at_touch(each: _FileFill) -> bool:

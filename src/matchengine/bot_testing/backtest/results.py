@@ -26,9 +26,12 @@ from matchengine.bot_testing.bot_start.confinement import Connections
 from matchengine.bot_testing.embedded.records import ConditionalOrder, Fill, FuturesFill, OpenOrder
 from matchengine.bot_testing.embedded.request_log import Refusal
 from matchengine.bot_testing.venue import Venue
+from matchengine.exchange.types import Reason
 from matchengine.gateways.web.market.candles import DAY_MS
 from matchengine.gateways.web.server.numbers import EXACT, ZERO
+from matchengine.sync import ExchangeReader
 from matchengine.up.flows.candle_flow import PlayedCandles
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
 #: A curve keeps the lowest and the highest point in each of this many spans of time.
 _CURVE_SPANS: Final = 10_000
@@ -64,6 +67,8 @@ class RunRecord(msgspec.Struct, frozen=True, kw_only=True):
     fills: list[Fill]
     open_orders: list[OpenOrder | ConditionalOrder] = []
     exits: list[Exit] = []
+    #: The symbol of each market order for which the book had too little.
+    unfilled: list[str] = []
     refusals: list[Refusal] = []
 
 
@@ -96,6 +101,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     positions: list[Trade]
     open_orders: list[OpenOrder | ConditionalOrder]
     exits: list[Exit]
+    unfilled: list[str]
     figures: Figures
     by_market: list[Part]
     by_month: list[Part]
@@ -144,9 +150,15 @@ def collect(
         fills=fills,
         open_orders=[*venue.open_orders(account), *venue.conditional_orders(account)],
         exits=read_exits(reader),
+        unfilled=_read_unfilled(reader),
         refusals=venue.refusals(),
     )
     return results_of(record, ending, conduct)
+
+
+def _read_unfilled(reader: ExchangeReader) -> list[str]:
+    pages = reader.pages(reader.past_orders, since=0, limit=MAX_PAGE_ROWS)
+    return [order.symbol for page in pages for order in page.reports if order.reason == Reason.MARKET_REMAINDER.name]
 
 
 def results_of(record: RunRecord, ending: str, conduct: Conduct) -> Results:
@@ -190,6 +202,7 @@ def results_of(record: RunRecord, ending: str, conduct: Conduct) -> Results:
             positions=[trade for trade in open_trades if not valuation.is_dust(trade.asset, trade.quantity)],
             open_orders=record.open_orders,
             exits=record.exits,
+            unfilled=record.unfilled,
             figures=figures_of(closed_trades, midnights if has_days else [], time_in_market),
             by_market=by_market(prices, closed_trades + open_trades),
             by_month=by_month(equity[0], midnights, equity[-1], closed_trades),

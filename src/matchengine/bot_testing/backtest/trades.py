@@ -59,6 +59,8 @@ class _Lot:
     value: Decimal
     fees: Decimal = ZERO
     funding: Decimal = ZERO
+    #: Whether it is left from an earlier trade or from the start, and too small to be sold.
+    is_dust: bool = False
 
     def split_off(self, quantity: Decimal) -> _Lot:
         """Take a part, with its share of each amount."""
@@ -100,7 +102,9 @@ class Ledger:
         self._time_in_market = timedelta()
         for asset, amount in valuation.holdings.items():
             if amount and (market := valuation.link(asset)):
-                self._add(_Holding(asset), _Lot(market.name, began, True, amount, amount * valuation.rate(asset)), 0)
+                lot = _Lot(market.name, began, True, amount, amount * valuation.rate(asset))
+                lot.is_dust = valuation.is_dust(asset, amount)
+                self._add(_Holding(asset), lot, 0)
         #: None while the account has no position.
         self._entered = began if self._has_position() else None
 
@@ -165,7 +169,9 @@ class Ledger:
             self._last_closed[holding] = parts
             parts.entries.append(lots[0].split_off(quantity))
             parts.exits.append(lot.split_off(quantity))
-            if not lots[0].quantity:
+            if lots[0].quantity:
+                lots[0].is_dust = self._valuation.is_dust(holding.asset, lots[0].quantity)
+            else:
                 lots.popleft()
         if lot.quantity:
             lots.append(lot)
@@ -216,8 +222,7 @@ class Ledger:
             asset=exits[0].market if is_contract else parts.holding.asset,
             side="long" if is_long else "short",
             quantity=quantity,
-            # Not the first entry, which is often the dust of the trade before.
-            opened=max(entries, key=lambda lot: lot.quantity).time,
+            opened=next((lot for lot in entries if not lot.is_dust), entries[0]).time,
             closed=exits[-1].time,
             entry_price=_price(entry_value, quantity),
             exit_price=_price(exit_value, quantity),

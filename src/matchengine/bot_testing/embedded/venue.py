@@ -255,6 +255,7 @@ class EmbeddedVenue(DeclaredVenue):
         await clock.advance_to(stored_time_ns(self.directory))
         for candles in self.candle_flows():
             candles.may_serve_past = self.file.is_for_backtest
+            candles.has_deep_book = self.file.is_for_backtest
         await self._trade_the_past(node.config, clock.now_ns)
         stack.push_async_callback(node.stop, has_clients=False)
         await node.start()

@@ -117,6 +117,8 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         self._run: QuietRun | None = None
         #: Whether the gateway can take a :meth:`served_past`.
         self.may_serve_past = False
+        #: See :class:`MarketModel`.
+        self.has_deep_book = False
         self._untraded: UntradedCandles | None = None
 
     @property
@@ -289,7 +291,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if not self._has_book or candle is not self._path.candle:
             self._at = at
             pivot = self._paths.pivot(at) if self._flow.spread_ticks == 1 else 0
-            self._model = MarketModel(self._flow.fills == "through", pivot)
+            self._model = MarketModel(self._flow.fills == "through", pivot, self.has_deep_book)
             self._path = self._paths.price_path(at)
             self._volume = self._volume_path(at)
         offset_ms = file_ms - candle.time_ms

@@ -26,7 +26,10 @@ DRIVER: Final = {DOWN: SELL, UP: BUY}
 #: notional of each in the quote asset.
 _LEVELS_BP: Final = (0, 1, 2, 5, 10)
 _LEVEL_NOTIONAL: Final = 100_000
-BOOK_ORDERS: Final = 2 * len(_LEVELS_BP)
+#: The notional of one side.
+BOOK_NOTIONAL: Final = len(_LEVELS_BP) * _LEVEL_NOTIONAL
+#: The last price level of a deep book has as much as this many others, which is beyond Binance's largest market orders.
+_DEEP_LEVELS: Final = 500
 _MAX_BAND_STEPS: Final = 10_000
 
 
@@ -37,6 +40,8 @@ class MarketModel(NamedTuple):
     fills_through: bool = False
     #: A price above the pivot is the best ask, and any other is the best bid.  With 0, it lies between the two.
     pivot: int = 0
+    #: Whether the last price level of the book takes the rest of a large order, as a real book would.
+    is_deep: bool = False
 
 
 USUAL_MODEL: Final = MarketModel()
@@ -61,6 +66,14 @@ def _cancellation(instrument: int, account: int) -> CommandRecord:
 def level_lots(rules: OrderRules, price: int) -> int:
     """The quantity of each price level in the standard book around ``price``."""
     return math.ceil(_LEVEL_NOTIONAL / (price * rules.unit))
+
+
+def book_lots(rules: OrderRules, price: int, model: MarketModel) -> list[int]:
+    """The quantities of one side of that book, the best price level first, before the limit on an order's size."""
+    lots = [level_lots(rules, price)] * len(_LEVELS_BP)
+    if model.is_deep:
+        lots[-1] *= _DEEP_LEVELS
+    return lots
 
 
 def _is_unreached(side: int, limit: int, price: int) -> bool:
@@ -257,10 +270,10 @@ class MoverBatch:
         rules = self.rules
         middle = self.price
         self._cancel_maker()
-        lots = level_lots(rules, middle)
+        quantities = book_lots(rules, middle, self._model)
         for direction in (DOWN, UP):
             min_distance = 0 if direction == self._side_at_price() else 1
-            for distance_bp in _LEVELS_BP:
+            for distance_bp, lots in zip(_LEVELS_BP, quantities, strict=True):
                 distance = max(min_distance, middle * distance_bp // 10_000)
                 price = rules.rounded(middle + direction * distance, direction)
                 min_distance = abs(price - middle) + 1

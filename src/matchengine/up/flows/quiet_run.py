@@ -21,14 +21,7 @@ from matchengine.replication.contracts.backend import Outcome
 from matchengine.up.flows.contract_index import ContractIndex
 from matchengine.up.flows.mark_path import MarkPath
 from matchengine.up.flows.market_access import MarketView, batches_of
-from matchengine.up.flows.mover_batch import (
-    BOOK_ORDERS,
-    USUAL_MODEL,
-    MarketModel,
-    cancellations,
-    level_lots,
-    standard_book,
-)
+from matchengine.up.flows.mover_batch import USUAL_MODEL, MarketModel, book_lots, cancellations, standard_book
 from matchengine.up.flows.node_access import NodeAccess, answer_in, pack_marks, rejections
 from matchengine.up.flows.price_mover import provide
 from matchengine.up.venue_file.model import first_account
@@ -81,7 +74,7 @@ class QuietRun:
         is_clear = low in self._clear_prices and high in self._clear_prices
         traded_lots = self._traded_lots + sum(lots for _, lots in trades)
         highest = max(self._highest, high)
-        if not (is_clear and self._are_plain(trades) and self._can_pay(traded_lots, low, highest)):
+        if not (is_clear and self._are_plain(trades) and self._can_pay(traded_lots, low, highest, model)):
             return False
         commands = [] if self._lacks_book else cancellations(self._instrument)
         self.move_index([price for price, _ in trades], mark_path)
@@ -120,12 +113,13 @@ class QuietRun:
             before = price
         return True
 
-    def _can_pay(self, traded_lots: int, low: int, highest: int) -> bool:
+    def _can_pay(self, traded_lots: int, low: int, highest: int, model: MarketModel) -> bool:
         """Whether the funds suffice even if all trades go one way.  If not, :meth:`wait` makes a deposit."""
         rules = self._view.rules
-        book_lots = BOOK_ORDERS * min(level_lots(rules, low), rules.max_lots(low))
+        max_lots = rules.max_lots(low)
+        offered_lots = 2 * sum(min(lots, max_lots) for lots in book_lots(rules, low, model))
         for account, lots, (base, quote) in (
-            (self._maker, traded_lots + book_lots, self._maker_funds),
+            (self._maker, traded_lots + offered_lots, self._maker_funds),
             (self._taker, traded_lots, self._taker_funds),
         ):
             if lots > base or lots * highest > quote:

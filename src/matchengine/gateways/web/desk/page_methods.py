@@ -4,6 +4,8 @@ See docs/specifications/page-routes.md.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
+from decimal import Decimal
 from functools import partial
 from typing import Any, Final
 
@@ -18,7 +20,7 @@ from matchengine.gateways.web.market.market_table import Market, Wanted
 from matchengine.gateways.web.market.markets import futures_name, market_of
 from matchengine.gateways.web.server.api_errors import unsupported
 from matchengine.gateways.web.server.call import Call
-from matchengine.gateways.web.server.numbers import milliseconds, plain
+from matchengine.gateways.web.server.numbers import EXACT, milliseconds, plain
 from matchengine.gateways.web.server.operations import LIST_WEIGHT, ApiOperation
 from matchengine.gateways.web.server.paging import in_time
 from matchengine.v1 import exchange_pb2 as pb
@@ -26,7 +28,10 @@ from matchengine.v1.futures_pb2 import Contract
 from matchengine.venue.client.arguments import phase_name
 
 #: These fields of a position are null in a row for all redeemed markets.
-_OF_ONE_MARKET: Final = ("symbol", "quantity", "avgBuyPrice", "avgSellPrice", "fees", "lastPrice")
+_OF_ONE_MARKET: Final = (
+    *("symbol", "base", "quantity", "held", "bought", "sold"),
+    *("avgBuyPrice", "avgSellPrice", "fees", "baseFees", "lastPrice"),
+)
 
 
 def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
@@ -111,20 +116,24 @@ async def positions(desk: Desk, call: Call) -> list[dict[str, Any]]:
     held = [each for each in traded(account) if not each.delisted]
     desk.server.limiter.charge(call.client, len(held))
     for position, status in zip(held, await desk.market_data.statuses([each.symbol for each in held]), strict=True):
-        try:
-            profit = plain(await desk.contest.profits.of(reader, position, status, status.last_price))
-        except UnknownProfitError:
-            profit = None
-        row = {
+        market = market_of(status, desk.server.settings.quote)
+        row = dict.fromkeys(("baseFees", "held", "profit")) | {
             "symbol": position.symbol,
+            "base": market.base,
             "quantity": position.quantity,
+            "bought": position.bought,
+            "sold": position.sold,
             "avgBuyPrice": position.bought_avg_px or None,
             "avgSellPrice": position.sold_avg_px or None,
             "fees": position.fees,
             "lastPrice": status.last_price or None,
-            "profit": profit,
-            "asset": market_of(status, desk.server.settings.quote).quote,
+            "asset": market.quote,
         }
+        with suppress(UnknownProfitError):
+            base_fees = await desk.contest.profits.base_fees_of(reader, position, status)
+            row["baseFees"] = plain(base_fees)
+            row["held"] = plain(EXACT.subtract(Decimal(position.quantity), base_fees))
+            row["profit"] = plain(await desk.contest.profits.of(reader, position, status, status.last_price))
         rows.append(row)
     for asset, redeemed in redeemed_by_asset(account).items():
         rows.append(dict.fromkeys(_OF_ONE_MARKET) | {"profit": plain(redeemed), "asset": asset})

@@ -1,6 +1,6 @@
 // Candles and volumes.  Falling candles are filled, so they differ in more than their colour.
 
-import { byId, drawing } from "./dom.js";
+import { byId, drawing, element } from "./dom.js";
 import { inFull } from "./figures.js";
 import { drawLines } from "./lines.js";
 import { Plot, axis, colour, exactly } from "./plot.js";
@@ -17,6 +17,7 @@ const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
 export const MAX_CANDLES = 500;
 
 const [START, OPEN, HIGH, LOW, CLOSE, VOLUME, END] = [0, 1, 2, 3, 4, 5, 6];
+const FIGURES = ["open", "high", "low", "close", "volume"];
 
 const isDown = (candle) => candle[CLOSE] < candle[OPEN];
 const ink = (candle) => (isDown(candle) ? "sell" : "buy");
@@ -158,12 +159,13 @@ export class Chart {
   /** The candle at the pointer, or else the newest one. */
   describe() {
     const candle = this.shown[this.pointed] ?? this.shown.at(-1);
-    byId("candle").textContent = candle ? inWords(candle) : "";
+    // Without a candle the parts are blank, and keep their room.
+    const parts = candle ? inWords(candle) : ["", ...FIGURES].fill("\u00a0");
+    byId("candle").replaceChildren(...parts.map((part) => element("span", {}, `${part} `)));
   }
 }
 
 function inWords([start, ...figures]) {
-  const [open, high, low, close, volume] = figures.map(inFull);
   const time = new Date(start).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
-  return `${time}  open ${open}  high ${high}  low ${low}  close ${close}  volume ${volume}`;
+  return [time, ...FIGURES.map((name, at) => `${name} ${inFull(figures[at])}`)];
 }

@@ -15,6 +15,9 @@ export function row(cells, className = "") {
   return element("tr", { className }, ...cells.map((cell) => cellOf([cell].flat())));
 }
 
+/** The content of a cell, with a small line below it. */
+export const withNote = (content, note) => element("span", {}, content, element("span", { className: "note" }, note));
+
 /** Set a text, unless it is there: a screen reader would say it again. */
 export function setText(id, text) {
   if (byId(id).textContent !== text) byId(id).textContent = text;

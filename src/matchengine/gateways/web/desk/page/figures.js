@@ -12,10 +12,17 @@ export const grouped = (text) => text?.replace(/\d+/, (whole) => whole.replace(/
 export const trimmed = (text) => grouped(text?.replace(/(\.\d\d\d*?)0+$/, "$1"));
 
 /** Without the zeros at its end that `step` does not have. */
-function shortened(text, step) {
+export function shortened(text, step) {
   const [whole, fraction = ""] = text.split(".");
   const kept = fraction.replace(/0+$/, "").padEnd(decimalsOf(step), "0");
   return kept ? `${whole}.${kept}` : whole;
+}
+
+/** Amounts by name, each with the decimals that the finest of them needs, and at least two. */
+export function inColumn(amounts) {
+  const decimals = Math.max(...Object.values(amounts).map((amount) => decimalsOf(shortened(amount, "0.01"))));
+  const step = (0).toFixed(decimals);
+  return Object.fromEntries(Object.entries(amounts).map(([name, amount]) => [name, grouped(shortened(amount, step))]));
 }
 
 const STEPS = {

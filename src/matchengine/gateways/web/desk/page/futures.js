@@ -2,7 +2,7 @@
 
 import { RequestError, Socket } from "./api.js";
 import { byId, setText } from "./dom.js";
-import { inCents, profitOf, trimmed } from "./figures.js";
+import { inCents, inColumn, profitOf, trimmed } from "./figures.js";
 import { Dialog } from "./forms.js";
 import { Source } from "./freshness.js";
 import { Liquidations } from "./liquidations.js";
@@ -24,7 +24,7 @@ export class FuturesAccount {
     this.liquidations = new Liquidations(this.signer.key);
     this.makeDialogs();
     this.poll = new Poll(() => this.read(), PROFITS_MS, new Source(...PANELS));
-    this.statement = new Poll(() => this.readStatement(), PROFITS_MS, new Source("wallet-parts"));
+    this.statement = new Poll(() => this.readStatement(), PROFITS_MS, new Source("wallet-balance", "wallet-parts"));
     this.source = new Source(...PANELS, "orders-panel");
     this.events = new Socket("/page/private/stream", {
       onOpen: () => this.subscribe(),
@@ -92,6 +92,7 @@ export class FuturesAccount {
   refresh() {
     this.isStale = true;
     this.poll.soon();
+    this.statement.soon();
   }
 
   async read() {
@@ -118,26 +119,26 @@ export class FuturesAccount {
     this.showMargin(account.positions.filter(({ symbol }) => symbol === market.futuresSymbol));
   }
 
-  /** Read the parts of the balance, in every market, because they come with the liquidations. */
+  /** Read the balance with its parts, in every market, because they come with the liquidations. */
   async readStatement() {
     if (!this.hasNewBalance) return;
     this.hasNewBalance = false;
-    const { asset, parts, liquidations } = await this.signer.read("/wallet").catch((error) => {
+    const { asset, balance, parts, liquidations } = await this.signer.read("/wallet").catch((error) => {
       this.hasNewBalance = true;
       throw error;
     });
-    for (const [name, amount] of Object.entries(parts)) {
-      const [text, colour] = profitOf(amount, 1);
-      Object.assign(byId(`wallet-${name}`), { textContent: text, className: name === "realizedProfit" ? colour : "" });
-    }
+    // Rounded parts would not add up to the balance.
+    const exact = inColumn({ balance, ...parts });
+    setText("wallet-balance", `${exact.balance} ${asset}`);
+    for (const [name, amount] of Object.entries(parts)) setText(`wallet-${name}`, `${amount > 0 ? "+" : ""}${exact[name]}`);
+    byId("wallet-realizedProfit").className = profitOf(parts.realizedProfit)[1];
     for (const name of ["liquidations", "notKept"]) byId(`wallet-${name}`).closest("div").hidden = !Number(parts[name]);
     this.liquidations.show(liquidations, asset);
   }
 
   showWallet(asset) {
-    const { totalWalletBalance, totalUnrealizedProfit, totalInitialMargin } = this.account;
+    const { totalUnrealizedProfit, totalInitialMargin } = this.account;
     const [profit, colour] = profitOf(totalUnrealizedProfit);
-    setText("wallet-balance", `${inCents(totalWalletBalance)} ${asset}`);
     setText("wallet-margin", `${inCents(totalInitialMargin)} ${asset}`);
     setText("wallet-profit", `${profit} ${asset}`);
     byId("wallet-profit").className = colour;

@@ -21,6 +21,8 @@ export class Market {
     this.source = new Source("market-bar", "chart-panel", "book-panel", "trades-panel");
     /** Newest first; null while they are not known. */
     this.trades = null;
+    /** While the trades of a contract are read, those that its stream has told meanwhile. */
+    this.early = null;
     this.draw = drawing(() => this.render());
     for (const interval of SPOT.intervals) {
       const onclick = () => this.symbol && this.show(this.symbol, interval);
@@ -82,7 +84,8 @@ export class Market {
     const read = (route, values) => get(`${productOf(terms).api}/${route}`, { symbol: apiSymbolOf(terms), ...values });
     // What an earlier connection has told says nothing about this one: the market may have been made anew.
     this.book.begin();
-    if (isContract(terms)) this.trades = null;
+    // The trades that are shown stay until the reading replaces them.
+    this.early = [];
     const reading = Promise.all([
       read("depth", { limit: LEVELS }),
       read("klines", { interval: this.interval, limit: MAX_CANDLES }).catch(noneKept),
@@ -95,7 +98,7 @@ export class Market {
       if (reading !== this.reading) return;
       this.book.take(book);
       this.chart.show(candles);
-      if (trades) this.addTrades(trades);
+      if (trades) this.replaceTrades(trades);
       this.source.succeed();
     } catch (error) {
       // Otherwise the visitor has chosen something else meanwhile, or there is another connection.
@@ -106,7 +109,7 @@ export class Market {
   take(data) {
     if (data.bids) this.book.take(data);
     else if (data.e === "depthUpdate") this.book.take({ lastUpdateId: data.u, bids: data.b, asks: data.a });
-    else if (data.e === "aggTrade") this.addTrades([data]);
+    else if (data.e === "aggTrade") this.takeTrade(data);
     else if (data.e === "markPriceUpdate") this.tellMark(data);
     else if (data.e === "kline") this.chart.take(data.k);
     else if (data.e === "24hrTicker") this.tellDay(data);
@@ -115,6 +118,17 @@ export class Market {
       this.hasLostTrades = Boolean(data.completeSince);
       this.draw();
     }
+  }
+
+  takeTrade(trade) {
+    if (this.early) this.early.push(trade);
+    else this.addTrades([trade]);
+  }
+
+  replaceTrades(found) {
+    found.push(...this.early);
+    this.early = this.trades = null;
+    this.addTrades(found);
   }
 
   /** Add aggregate trades.  The stream and the first reading can both have a trade. */

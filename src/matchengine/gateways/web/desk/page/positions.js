@@ -1,6 +1,6 @@
 // A trader's positions in all contracts, and the stops that wait in the contract that is shown.
 
-import { byId, element, timeOf } from "./dom.js";
+import { byId, element, timeOf, withNote } from "./dom.js";
 import { grouped, inCents, inSteps, profitOf, readingsOf, rounded } from "./figures.js";
 import { Dialog, attempt } from "./forms.js";
 import { sideCell } from "./orders.js";
@@ -12,7 +12,6 @@ const sizeOf = ({ positionAmt }) => positionAmt.replace("-", "");
 const directionOf = (position) => (isLong(position) ? "Long" : "Short");
 const nameOf = (position) => `${directionOf(position).toLowerCase()} ${position.symbol}`;
 const priceCell = (name) => (position) => (Number(position[name]) ? rounded(position[name], position.market.tick) : "–");
-const withNote = (content, note) => element("span", {}, content, element("span", { className: "note" }, note));
 /** The terms of an order that closes a position. */
 const closing = (position) => ({ side: isLong(position) ? "SELL" : "BUY", positionSide: position.positionSide });
 const orderFor = (position) => `${isLong(position) ? "Sell" : "Buy"} ${position.market.symbol}`;

@@ -29,13 +29,12 @@ async function read() {
   byId("csv").hidden = false;
 }
 
-function place({ rank, account, name, profit }, largest) {
-  const [text, colour] = profitOf(profit, largest);
+function place({ rank, account, name, profit, hasTraded }, largest) {
+  const [text, colour] = hasTraded ? profitOf(profit, largest) : ["no trades", "idle"];
   const item = element(
     "li",
-    // Before the first trade all are first.
     { value: rank, className: `${colour} ${rank <= 3 && profit > 0 ? "top" : ""}` },
-    element("span", { className: "rank" }, rank),
+    element("span", { className: "rank" }, hasTraded ? rank : "–"),
     element("span", { className: "name" }, name || `Account ${account}`),
     element("span", { className: "profit" }, text),
   );

@@ -6,6 +6,7 @@ import { grouped, inSteps, mean, profitOf, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Source } from "./freshness.js";
 import { FuturesAccount } from "./futures.js";
+import { HOLDING } from "./holdings.js";
 import { Lists } from "./lists.js";
 import { News } from "./news.js";
 import { once } from "./once.js";
@@ -24,18 +25,6 @@ const FROZEN = "This account is frozen. It can only reduce positions in contract
 /** The code of futures for a stop whose price the market has reached. */
 const WOULD_TRIGGER = -2021;
 
-const POSITION = {
-  Market: ({ symbol }) => symbol ?? "Redeemed markets",
-  Position: ({ quantity }) => grouped(quantity),
-  "Bought at": ({ avgBuyPrice }) => mean(avgBuyPrice),
-  "Sold at": ({ avgSellPrice }) => mean(avgSellPrice),
-  "Last price": ({ lastPrice }) => grouped(lastPrice),
-  Profit: ({ profit, asset }) => {
-    const [text, colour] = profitOf(profit);
-    return [`${text} ${asset}`, colour];
-  },
-};
-
 export class Trader {
   /** `book` marks the prices of the open orders, and `chart` those of positions and stops. */
   constructor(signer, book, chart) {
@@ -52,7 +41,7 @@ export class Trader {
       Cancel: (order) => this.cancel(order),
     };
     this.lists = new Lists(signer, this.news, actions, (...rows) => this.showRows(...rows));
-    this.positions = new Table("positions", POSITION, { none: "No position. Your first fill opens one." });
+    this.positions = new Table("positions", HOLDING, { none: "No position. Your first fill opens one." });
     new Poll(() => this.readPositions(), POSITIONS_MS, new Source("positions-panel"));
     new Poll(() => this.readRestrictions(), RESTRICTIONS_MS, new Source("available"));
     this.source = new Source("balances-panel", "orders-panel", "available");

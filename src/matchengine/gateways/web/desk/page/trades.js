@@ -1,8 +1,9 @@
 // The trades of a market with their parties, for an operator: of all accounts or of one, a page at a time.
 
-import { noneKept } from "./api.js";
+import { NOT_KEPT, noneKept } from "./api.js";
 import { byId, element, setOptions, timeOf } from "./dom.js";
 import { grouped } from "./figures.js";
+import { Source } from "./freshness.js";
 import { Poll } from "./poll.js";
 import { isContract } from "./products.js";
 import { Table } from "./table.js";
@@ -30,6 +31,12 @@ const TRADE = {
   Seller: ({ seller, sellerName }) => party(seller, sellerName),
 };
 
+/** The reason for a refusal takes the place of the rows, because it is usually an account that is still being typed. */
+function noneIfRefused(error) {
+  const isRefused = error.status === 400 && error.code !== NOT_KEPT;
+  return isRefused ? Object.assign([], { why: `Not read: ${error.message}.` }) : noneKept(error);
+}
+
 export class Trades {
   /** `bust` is the dialog that busts a trade. */
   constructor(signer, bust) {
@@ -48,9 +55,7 @@ export class Trades {
         },
       },
     });
-    // The reason takes the place of the rows, because it is usually an account that is still being typed.
-    const source = { succeed() {}, fail: ({ message }) => this.tell(`Not read: ${message}.`) };
-    this.poll = new Poll(() => this.read(), EVERY_MS, source);
+    this.poll = new Poll(() => this.read(), EVERY_MS, new Source("busts-panel"));
     byId("trades-symbol").onchange = byId("trades-account").oninput = () => this.turnTo([]);
     byId("older-trades").onclick = () => this.turnTo([...this.pages, this.table.items.at(-1).id]);
     byId("newer-trades").onclick = () => this.turnTo(this.pages.slice(0, -1));
@@ -99,7 +104,7 @@ export class Trades {
     // One more than is shown tells whether there is another page.
     const wanted = Object.entries({ symbol, account, before: pages.at(-1), limit: ROWS + 1 });
     const values = Object.fromEntries(wanted.filter(([, value]) => value));
-    const trades = await this.signer.read("/operator/trades", values).catch(noneKept);
+    const trades = await this.signer.read("/operator/trades", values).catch(noneIfRefused);
     const hasOlder = trades.reverse().splice(ROWS).length > 0;
     if (pages === this.pages) this.show(trades, hasOlder);
   }

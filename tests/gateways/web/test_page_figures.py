@@ -1,0 +1,183 @@
+"""The page's figures in a real browser: they equal a separate calculation, and fit their place."""
+
+import asyncio
+import re
+from decimal import Decimal
+
+import pytest
+import pytest_asyncio
+from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser, send
+
+from matchengine import BUY, SELL
+from matchengine.gateways.web.desk.names import put_name
+from matchengine.testing import Venue
+from missing import require_packages
+
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
+
+SMALL_PHONE = {"width": 360, "height": 740}
+PROJECTOR = {"width": 1280, "height": 720}
+VENUE = """
+extends = "binance_futures"
+venue.ranking = "11-40"
+assets.BTC.decimals = 8
+instruments.BTCUSDT = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.00001", fee_mode = "received", maker_fee = 1000, taker_fee = 1000 }
+instruments.PLENTY = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.00001" }
+accounts.student = { number = 11, count = 30, funds = { USDT = "100000", BTC = "1" } }
+accounts.whale = { number = 50, funds = { USDT = "900000000000", BTC = "9000000" } }
+accounts.hedger = { number = 51, futures = "10000", key = true }
+"""  # noqa: E501
+#: As long as the names of a real class can be.
+NAMES = [f"{first} {last}" for first in ("Maximilian", "Alexandra-Maria", "Mohammed Abdullah") for last in (
+    "Schwarzenberger", "Papadopoulou", "Fernández García", "Wiśniewska", "Müller-Lüdenscheidt", "Venkataraman",
+    "van der Westhuizen", "Nguyen", "O'Sullivan", "Li",
+)]  # fmt: skip
+#: The texts that reach beyond their own element, or beyond the window.
+CUT = """(selector) => [...document.querySelectorAll(selector)].filter((each) => {
+  const { right, bottom } = each.getBoundingClientRect();
+  const isClipped = each.scrollWidth > each.clientWidth + 1 || each.scrollHeight > each.clientHeight + 4;
+  return isClipped || right > innerWidth || (innerWidth > innerHeight && bottom > innerHeight);
+}).map((each) => each.textContent)"""
+
+
+@pytest.fixture(scope="module")
+def venue():
+    with Venue(VENUE) as venue:
+        yield venue
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def browser():
+    require_packages("playwright")
+    async with open_browser(chromium()) as opened:
+        yield opened
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def visit(venue, browser):
+    """A function that opens a tab, with the key of an account or an operator if it gets a name."""
+    open_tab, errors = browser
+    pages = []
+
+    async def open_as(path, name=None):
+        pages.append(page := await open_tab(f"{venue.url.rstrip('/')}/{path}"))
+        if name:
+            await log_in(page, venue.keys[name].key, venue.keys[name].secret)
+        return page
+
+    yield open_as
+    for page in pages:
+        await page.close()
+    assert errors == []
+
+
+def number(text):
+    return Decimal(re.search(r"[-+]?[\d,.]+", text)[0].replace(",", ""))
+
+
+def trade(venue, symbol, taker, side, quantity, price):
+    venue.client("whale").new_order(symbol, SELL if side == BUY else BUY, quantity, price)
+    assert venue.client(taker).new_order(symbol, side, quantity, price)[-1].last_qty
+
+
+async def cells(page, table, row=0):
+    found = await page.locator(f"#{table} tbody tr").nth(row).locator("td").all()
+    return {await cell.get_attribute("data-heading"): " ".join((await cell.inner_text()).split()) for cell in found}
+
+
+async def flaws_on_a_desk_and_a_phone(page):
+    found = []
+    for size in SMALL_PHONE, DESK:
+        await page.set_viewport_size(size)
+        found += await page.evaluate(FLAWS)
+    return found
+
+
+async def test_a_spot_position_is_what_the_balance_has_gained_and_shows_its_fees(venue, visit):
+    trade(venue, "BTCUSDT", "alice", BUY, "0.5", "60000")
+    trade(venue, "BTCUSDT", "alice", SELL, "0.2", "61000")
+    page = await visit("#BTCUSDT", "alice")
+    await has(page, "#positions", "61,000")
+    profit = Decimal("0.2") * 61_000 - Decimal("0.5") * 60_000 - Decimal("12.2") + Decimal("0.2995") * 61_000
+    assert await cells(page, "positions") == {
+        "Market": "BTCUSDT",
+        "Bought": "0.50000 at 60,000",
+        "Sold": "0.20000 at 61,000",
+        "Fees": "0.0005 BTC 12.20 USDT",
+        "Position": "0.29950 last 61,000.00",
+        "Profit": f"{profit:+.2f} USDT",
+    }
+    assert venue.balances("alice")["BTC"].free == Decimal("0.2995")
+    assert await flaws_on_a_desk_and_a_phone(page) == []
+
+
+async def test_a_projector_shows_thirty_whole_names_and_unused_seats_last(venue, visit):
+    for account, name in enumerate(NAMES, 11):
+        put_name(venue.directory / "web-keys.json", account, name)
+    for account in range(14, 41):
+        trade(venue, "BTCUSDT", account, BUY, "1", str(60_000 + 1000 * (account - 27)))
+    page = await visit("page/ranking.html")
+    await page.set_viewport_size(PROJECTOR)
+    await page.locator("#ranking li").nth(29).wait_for()
+    assert await page.locator("#ranking .name").all_text_contents() == NAMES[3:] + NAMES[:3]
+    assert await page.locator("#ranking .rank").all_text_contents() == [*map(str, range(1, 28)), *3 * "\N{EN DASH}"]
+    *profits, _, _, last = await page.locator("#ranking .profit").all_text_contents()
+    mark = number((await page.locator("#about").text_content()).partition("BTCUSDT at")[2])
+    assert [*map(number, profits)] == [Decimal("0.999") * mark - price for price in range(47_000, 74_000, 1000)]
+    assert last == "no trades"
+    for size in PROJECTOR, SMALL_PHONE:
+        await page.set_viewport_size(size)
+        assert await page.evaluate(CUT, "#ranking span") == []
+
+
+async def test_the_line_above_the_candles_has_room_for_all_its_figures(venue, visit):
+    venue.move_price("PLENTY", "104321.98")
+    venue.client("whale").new_order("PLENTY", SELL, "12.34567", "104321.98")
+    venue.client("whale").new_order("PLENTY", BUY, "12.34567", "104321.98")
+    page = await visit("#PLENTY")
+    await has(page, "#candle", re.compile(r"close 104,321.98 +volume 12.3456"))
+    for size in DESK, SMALL_PHONE:
+        await page.set_viewport_size(size)
+        assert await page.evaluate(CUT, "#candle, #candle span") == []
+
+
+async def test_the_operators_trades_turn_grey_during_a_slow_read(venue, visit):
+    trade(venue, "PLENTY", "bob", BUY, "0.00777", "104321.98")
+    page = await visit("", "admin")
+    await page.get_by_label("Market of the trades").select_option("PLENTY")
+    await has(page, "#all-trades", "0.00777")
+    held = asyncio.Queue()
+    await page.route("**/operator/trades?*", held.put_nowait)
+    await page.locator("#busts-panel[data-old]").wait_for()
+    assert "0.00777" in await page.locator("#all-trades").text_content()
+    await (await held.get()).continue_()
+    await page.unroute("**/operator/trades?*")
+    await page.locator("#busts-panel:not([data-old])").wait_for()
+    await page.get_by_label("Account of the trades").fill("x")
+    await has(page, "#all-trades", "Not read: ")
+    assert await page.locator("#connection").text_content() == ""
+
+
+async def test_the_trades_of_a_contract_stay_while_they_are_read_again(venue, visit):
+    venue.move_price("ETHUSDT-PERP", "3000")
+    page = await visit("#ETHUSDT-PERP")
+    await has(page, "#trades", "3,000.00")
+    held = asyncio.Queue()
+    await page.route("**/aggTrades?*", held.put_nowait)
+    await click(page, "5m")
+    reading = await held.get()
+    venue.move_price("ETHUSDT-PERP", "3001")
+    await has(page, "#high", "3,001")
+    await has(page, "#mark", "3,001")
+    assert "3,000.00" in await page.locator("#trades").text_content()
+    await reading.continue_()
+    await has(page, "#trades", re.compile("^3,001.00.*3,000.00"))
+
+
+async def order(page, side, kind, *, reduces=False, **values):
+    form = page.locator("#order-form")
+    await form.get_by_label(side, exact=True).check()
+    await form.locator("[name=type]").select_option(label=kind)
+    await form.locator("[name=reduceOnly]").set_checked(reduces)
+    for name, value in values.items():
+        await form.locator(f"[name={name}]").fill(value)
