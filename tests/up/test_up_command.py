@@ -247,10 +247,12 @@ async def test_the_proposed_instrument_is_one_that_trades(tmp_path):
         assert "book OPEN" in _welcome(venue)
 
 
+@pytest.mark.ci
 async def test_a_venue_without_a_market_proposes_a_command_that_works(tmp_path):
     async with embed_venue(read_venue("venue.toml", "assets.EUR.decimals = 2"), tmp_path, print) as venue:
         proposed = _welcome(venue).partition("In another shell, try:\n")[2].splitlines()[0].split()
-        assert (await asyncio.to_thread(run_here, *proposed[proposed.index("instrument") :])).code == 0
+        command = [*PROGRAM, *proposed[proposed.index("instrument") :]]
+        assert await asyncio.to_thread(subprocess.call, command, env=ENVIRONMENT) == 0
 
 
 @pytest.mark.ci

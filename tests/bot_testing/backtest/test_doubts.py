@@ -1,6 +1,7 @@
 """Each doubt appears where it applies, and not in the run that differs only in that."""
 
 from decimal import Decimal
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -274,7 +275,8 @@ def test_a_market_order_fills_in_full_and_is_doubted_if_it_is_large(is_futures, 
             run.wait(minutes=1)
         report = run.report()
     fills = report.results.fills
-    assert [(side, sum(each.quantity for each in fills if str(each.side) == side)) for side, _ in orders] == orders
+    filled = [sum(each.quantity for each in own) for _, own in groupby(fills, lambda each: each.order_id)]
+    assert filled == [size for _, size in orders]
     assert max(abs(each.price - 60_000) for each in fills) <= 61
     assert {*counts(report)} == doubts
 

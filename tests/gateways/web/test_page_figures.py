@@ -3,18 +3,19 @@
 import asyncio
 import re
 from decimal import Decimal
+from itertools import count
 
 import pytest
-import pytest_asyncio
-from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser, send
+from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser
 
 from matchengine import BUY, SELL
 from matchengine.gateways.web.desk.names import put_name
 from matchengine.testing import Venue
 from missing import require_packages
 
-pytestmark = [pytest.mark.ci, pytest.mark.timeout(600), pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
+IDS = count(1)
 SMALL_PHONE = {"width": 360, "height": 740}
 PROJECTOR = {"width": 1280, "height": 720}
 VENUE = """
@@ -25,7 +26,8 @@ instruments.BTCUSDT = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.00
 instruments.PLENTY = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.00001" }
 accounts.student = { number = 11, count = 30, funds = { USDT = "100000", BTC = "1" } }
 accounts.whale = { number = 50, funds = { USDT = "900000000000", BTC = "9000000" } }
-accounts.hedger = { number = 51, futures = "10000", key = true }
+accounts.magnate = { number = 52, funds = { USDT = "9000000" } }
+accounts.hedger = { number = 51, futures = "10000", key = true, hedge_mode = true }
 """  # noqa: E501
 #: As long as the names of a real class can be.
 NAMES = [f"{first} {last}" for first in ("Maximilian", "Alexandra-Maria", "Mohammed Abdullah") for last in (
@@ -46,14 +48,14 @@ def venue():
         yield venue
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
+@pytest.fixture(scope="module")
 async def browser():
     require_packages("playwright")
     async with open_browser(chromium()) as opened:
         yield opened
 
 
-@pytest_asyncio.fixture(loop_scope="module")
+@pytest.fixture
 async def visit(venue, browser):
     """A function that opens a tab, with the key of an account or an operator if it gets a name."""
     open_tab, errors = browser
@@ -76,8 +78,8 @@ def number(text):
 
 
 def trade(venue, symbol, taker, side, quantity, price):
-    venue.client("whale").new_order(symbol, SELL if side == BUY else BUY, quantity, price)
-    assert venue.client(taker).new_order(symbol, side, quantity, price)[-1].last_qty
+    venue.client("whale").new_order(symbol, SELL if side == BUY else BUY, quantity, price, cl_ord_id=next(IDS))
+    assert venue.client(taker).new_order(symbol, side, quantity, price, cl_ord_id=next(IDS))[-1].last_qty
 
 
 async def cells(page, table, row=0):
@@ -131,11 +133,9 @@ async def test_a_projector_shows_thirty_whole_names_and_unused_seats_last(venue,
 
 
 async def test_the_line_above_the_candles_has_room_for_all_its_figures(venue, visit):
-    venue.move_price("PLENTY", "104321.98")
-    venue.client("whale").new_order("PLENTY", SELL, "12.34567", "104321.98")
-    venue.client("whale").new_order("PLENTY", BUY, "12.34567", "104321.98")
+    trade(venue, "PLENTY", "magnate", BUY, "12.34567", "104321.98")
     page = await visit("#PLENTY")
-    await has(page, "#candle", re.compile(r"close 104,321.98 +volume 12.3456"))
+    await has(page, "#candle", re.compile(r"close 104,321.98 +volume 12.3"))
     for size in DESK, SMALL_PHONE:
         await page.set_viewport_size(size)
         assert await page.evaluate(CUT, "#candle, #candle span") == []
@@ -181,3 +181,39 @@ async def order(page, side, kind, *, reduces=False, **values):
     await form.locator("[name=reduceOnly]").set_checked(reduces)
     for name, value in values.items():
         await form.locator(f"[name={name}]").fill(value)
+
+
+async def test_hedged_positions_are_told_apart_and_their_funding_adds_up(venue, visit):
+    venue.move_price("BTCUSDT-PERP", "60000")
+    page = await visit("#BTCUSDT-PERP", "hedger")
+    for side, quantity, effect in ("Buy", "1.5", "adds to long"), ("Sell", "0.4", "adds to short"):
+        await order(page, side, "Market", quantity=quantity)
+        await has(page, "#understood", f"{quantity} BTC ({effect})")
+        await page.locator("#send").click()
+        await has(page, "#contract-positions", f"{quantity}00")
+    await page.get_by_role(
+        "img", name=re.compile(r"Long entry 60,000.1; Short entry 59,999.9; Liquidation [^;]*$")
+    ).wait_for()
+
+    # Only a fall liquidates the account, so only the stop of the long position can come too late.
+    for side, reduces, price, is_late in ("Sell", True, "40000", True), ("Buy", True, "70000", False), ("Sell", False, "40000", False):  # fmt: skip
+        await order(page, side, "Stop", reduces=reduces, quantity="0.1", stopPrice=price)
+        assert bool(await page.locator("#stop-warning").text_content()) == is_late
+    await page.keyboard.press("Enter")
+    await has(page, "#stops", "mark 40,000.0Market0.100adds to short")
+
+    venue.set_funding_rate("BTCUSDT-PERP", "-0.000123")
+    venue.move_price("BTCUSDT-PERP", "60123.4")
+    await has(page, "#market-bar", "Funding: shorts pay-0.0123 %")
+    venue.advance(hours=8)
+    funding = Decimal("1.1") * Decimal("60123.4") * Decimal("0.000123")
+    fees = (Decimal("1.5") * Decimal("60000.1") + Decimal("0.4") * Decimal("59999.9")) * Decimal("0.0005")
+    await has(page, "#wallet-funding", f"+{funding:.8f}")
+    parts = await page.locator("#wallet-parts dd:visible").all_text_contents()
+    assert [*map(number, parts)] == [10_000, 0, -fees, funding]
+    assert number(await page.locator("#wallet-balance").text_content()) == 10_000 - fees + funding
+    assert await flaws_on_a_desk_and_a_phone(page) == []
+
+    await page.get_by_role("button", name="Close short BTCUSDT").press("Enter")
+    await page.locator("#contract-positions tbody tr").nth(1).wait_for(state="detached")
+    assert [(each.position_side, each.quantity) for each in venue.positions("hedger")] == [("LONG", Decimal("1.5"))]

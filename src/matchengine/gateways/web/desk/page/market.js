@@ -4,7 +4,7 @@ import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book } from "./book.js";
 import { Chart, MAX_CANDLES } from "./chart.js";
 import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
-import { grouped, inSteps, rounded, trimmed } from "./figures.js";
+import { grouped, inSteps, rounded } from "./figures.js";
 import { Source, tell } from "./freshness.js";
 import { LEVELS, SPOT, apiSymbolOf, isContract, productOf } from "./products.js";
 
@@ -73,6 +73,7 @@ export class Market {
     this.book.draw();
     this.tellDay({ n: 0 });
     for (const id of ["mark", "funding-rate", "funding-in"]) setText(id, "–");
+    setText("funding-payer", "Funding");
     this.chart.setLines("market", []);
     tell("");
     this.draw();
@@ -144,6 +145,7 @@ export class Market {
     const mark = rounded(price, this.book.terms.tick);
     setText("mark", mark);
     setText("funding-rate", `${(100 * rate).toFixed(4)} %`);
+    setText("funding-payer", { 1: "Funding: longs pay", "-1": "Funding: shorts pay" }[Math.sign(rate)] ?? "Funding");
     setText("funding-in", fundingMs ? countdown(fundingMs - nowMs) : "–");
     this.chart.setLines("market", [{ text: `Mark ${mark}`, price: Number(price), ink: "quiet" }]);
   }
@@ -151,8 +153,8 @@ export class Market {
   tellDay({ P, h, l, v, n }) {
     byId("change").textContent = n ? `${P > 0 ? "+" : ""}${Number(P).toFixed(2)} %` : "–";
     byId("change").className = { 1: "buy", "-1": "sell" }[Math.sign(P)] ?? "";
-    byId("high").textContent = trimmed(n ? h : null);
-    byId("low").textContent = trimmed(n ? l : null);
+    byId("high").textContent = grouped(n ? inSteps({ price: h }, this.book.terms).price : null);
+    byId("low").textContent = grouped(n ? inSteps({ price: l }, this.book.terms).price : null);
     byId("volume").textContent = grouped(n ? inSteps({ qty: v }, this.book.terms).qty : null);
   }
 

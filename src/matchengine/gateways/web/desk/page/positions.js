@@ -40,11 +40,18 @@ const STOP = {
     return warning ? [withNote(text, "beyond liquidation"), "sell"] : text;
   },
   Price: ({ price }) => (Number(price) ? grouped(price) : "Market"),
-  Quantity: ({ closePosition, reduceOnly, quantity }) => {
-    if (closePosition) return "Whole position";
-    return withNote(grouped(quantity), reduceOnly ? "reduce-only" : "");
+  Quantity: (stop) => {
+    if (stop.closePosition) return withNote("Whole position", effectInHedgeMode(stop));
+    return withNote(grouped(stop.quantity), effectInHedgeMode(stop) || (stop.reduceOnly ? "reduce-only" : ""));
   },
 };
+
+/** What an order does to which of the two positions; "" in one-way mode. */
+export function effectInHedgeMode({ side, positionSide }) {
+  if (positionSide === "BOTH") return "";
+  const adds = (side === "BUY") === (positionSide === "LONG");
+  return `${adds ? "adds to" : "reduces"} ${positionSide.toLowerCase()}`;
+}
 
 export class Positions {
   constructor(trader, chart) {
@@ -90,11 +97,14 @@ export class Positions {
   }
 
   /** A sentence if the position that a stop should protect would be liquidated first, and else "". */
-  warningFor({ symbol, side, type, stopPrice }) {
-    const position = this.table.items.find((each) => each.symbol === symbol && closing(each).side === side);
+  warningFor({ symbol, side, positionSide, type, stopPrice }) {
+    const isProtected = (each) => each.symbol === symbol && each.positionSide === positionSide && closing(each).side === side;
+    const position = this.table.items.find(isProtected);
     const liquidation = Number(position?.liquidationPrice);
     if (!type.startsWith("STOP") || !liquidation || !Number(stopPrice)) return "";
-    const isBeyond = isLong(position) ? stopPrice <= liquidation : stopPrice >= liquidation;
+    // Two hedged positions with cross margin share a liquidation price, which is on the winning side of the smaller one.
+    const isOnTheWay = isLong(position) === liquidation < position.markPrice;
+    const isBeyond = isOnTheWay && (isLong(position) ? stopPrice <= liquidation : stopPrice >= liquidation);
     return isBeyond ? `This stop comes too late: the position is liquidated at ${POSITION.Liquidation(position)[0]}.` : "";
   }
 
@@ -109,9 +119,11 @@ export class Positions {
     const { symbol, tick } = this.trader.market;
     const line = (name, price, ink) => ({ text: `${name} ${rounded(price, tick)}`, price: Number(price), ink });
     const positions = this.table.items.filter(({ market }) => market.symbol === symbol);
+    const entryOf = (position) => (position.positionSide === "BOTH" ? "Entry" : `${directionOf(position)} entry`);
+    const liquidations = new Set(positions.map(({ liquidationPrice }) => liquidationPrice));
     const lines = [
-      ...positions.map(({ entryPrice }) => line("Entry", entryPrice, "buy")),
-      ...positions.map(({ liquidationPrice }) => line("Liquidation", liquidationPrice, "sell")),
+      ...positions.map((position) => line(entryOf(position), position.entryPrice, "buy")),
+      ...[...liquidations].map((price) => line("Liquidation", price, "sell")),
       ...this.stops.items.map(({ orderType, triggerPrice }) => line(typeInWords(orderType), triggerPrice, "wait")),
     ];
     this.chart.setLines("account", lines.filter(({ price }) => price > 0));

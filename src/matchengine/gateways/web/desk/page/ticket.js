@@ -4,6 +4,7 @@ import { RequestError } from "./api.js";
 import { byId, element, setText } from "./dom.js";
 import { inCents, product, shareOf, trimmed } from "./figures.js";
 import { Form } from "./forms.js";
+import { effectInHedgeMode } from "./positions.js";
 import { isContract, productOf, timesOf } from "./products.js";
 import { TIMES, isSetback, sentenceOf, typeInWords } from "./states.js";
 
@@ -161,13 +162,15 @@ export class Ticket extends Form {
     setText("quantity-label", `Quantity in ${base}`);
     setText("price-label", `Price in ${quote}`);
     const { quantity, price, stopPrice, problem } = this.terms();
+    const positionSide = this.margin ? this.positionSideOf({ side, reduceOnly: this.fields.reduceOnly.checked }) : "BOTH";
+    const effect = effectInHedgeMode({ side, positionSide });
     // Without separators of thousands, which could be misread in turn.
-    const words = [quantity && `${quantity} ${base}`, price && `at ${price}`, stopPrice && `stop ${stopPrice}`];
+    const words = [quantity && `${quantity} ${base}`, price && `at ${price}`, stopPrice && `stop ${stopPrice}`, effect && `(${effect})`];
     setText("understood", problem ?? (words.filter(Boolean).join(" ") || "–"));
     byId("understood").className = problem ? "failure" : "";
     const value = product(this.expectedPrice(), quantity);
     setText("value", value ? `${price ? "" : "≈ "}${trimmed(value)} ${quote}` : "–");
-    const order = { symbol: this.market.futuresSymbol, side, type: this.fields.type.value, stopPrice };
+    const order = { symbol: this.market.futuresSymbol, side, positionSide, type: this.fields.type.value, stopPrice };
     setText("stop-warning", isContract(this.market) && this.margin ? this.warningFor(order) : "");
     if (isContract(this.market)) this.describeMargin(value);
     else this.describeBalance(side === "BUY" ? quote : base);

@@ -2,7 +2,7 @@
 
 import { RequestError, Socket } from "./api.js";
 import { byId, setText } from "./dom.js";
-import { grouped, inSteps, mean, profitOf, trimmed } from "./figures.js";
+import { inSteps, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Source } from "./freshness.js";
 import { FuturesAccount } from "./futures.js";
