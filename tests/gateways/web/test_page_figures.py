@@ -6,7 +6,7 @@ from decimal import Decimal
 from itertools import count
 
 import pytest
-from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser
+from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser, send
 
 from matchengine import BUY, SELL
 from matchengine.gateways.web.desk.names import put_name
@@ -196,7 +196,8 @@ async def test_hedged_positions_are_told_apart_and_their_funding_adds_up(venue, 
     ).wait_for()
 
     # Only a fall liquidates the account, so only the stop of the long position can come too late.
-    for side, reduces, price, is_late in ("Sell", True, "40000", True), ("Buy", True, "70000", False), ("Sell", False, "40000", False):  # fmt: skip
+    stops = ("Sell", True, "40000", True), ("Buy", True, "70000", False), ("Sell", False, "40000", False)
+    for side, reduces, price, is_late in stops:
         await order(page, side, "Stop", reduces=reduces, quantity="0.1", stopPrice=price)
         assert bool(await page.locator("#stop-warning").text_content()) == is_late
     await page.keyboard.press("Enter")
@@ -217,3 +218,18 @@ async def test_hedged_positions_are_told_apart_and_their_funding_adds_up(venue, 
     await page.get_by_role("button", name="Close short BTCUSDT").press("Enter")
     await page.locator("#contract-positions tbody tr").nth(1).wait_for(state="detached")
     assert [(each.position_side, each.quantity) for each in venue.positions("hedger")] == [("LONG", Decimal("1.5"))]
+
+
+async def test_isolated_margin_adds_up_after_a_bot_has_chosen_hedge_mode(venue, visit):
+    venue.move_price("ETHUSDT-PERP", "2000")
+    page = await visit("#ETHUSDT-PERP", "bob")
+    await send(page, "Cross margin · 20\N{MULTIPLICATION SIGN}", "Change", marginType="ISOLATED")
+    await has(page, "#open-margin", "Isolated")
+    venue.client("bob").set_position_mode(hedge_mode=True)
+    await has(page, "#understood", "adds to long")
+    await order(page, "Buy", "Market", quantity="10")
+    await page.locator("#send").click()
+    margin = 10 * Decimal("2000.01") * (Decimal(1) / 20 - Decimal("0.0005")) + 10 * Decimal("0.01")
+    await has(page, "#contract-positions", f"{margin:.2f}")
+    await has(page, "#wallet-margin", f"{margin:.2f}")
+    await has(page, "#available", f"{10_000 - 10 * Decimal('2000.01') * Decimal('0.0005') - margin:,.2f}")

@@ -8,7 +8,7 @@ import { Source } from "./freshness.js";
 import { Liquidations } from "./liquidations.js";
 import { notify } from "./notices.js";
 import { Poll } from "./poll.js";
-import { Positions } from "./positions.js";
+import { Positions, marginOf } from "./positions.js";
 import { FUTURES, isContract } from "./products.js";
 
 /** Profits change with the mark, of which the account's events say nothing. */
@@ -137,9 +137,10 @@ export class FuturesAccount {
   }
 
   showWallet(asset) {
-    const { totalUnrealizedProfit, totalInitialMargin } = this.account;
+    const { totalUnrealizedProfit, totalOpenOrderInitialMargin } = this.account;
+    const margin = this.held.reduce((sum, position) => sum + marginOf(position), Number(totalOpenOrderInitialMargin));
     const [profit, colour] = profitOf(totalUnrealizedProfit);
-    setText("wallet-margin", `${inCents(totalInitialMargin)} ${asset}`);
+    setText("wallet-margin", `${inCents(margin)} ${asset}`);
     setText("wallet-profit", `${profit} ${asset}`);
     byId("wallet-profit").className = colour;
     byId("open-transfer").disabled = false;

@@ -16,6 +16,11 @@ const priceCell = (name) => (position) => (Number(position[name]) ? rounded(posi
 const closing = (position) => ({ side: isLong(position) ? "SELL" : "BUY", positionSide: position.positionSide });
 const orderFor = (position) => `${isLong(position) ? "Sell" : "Buy"} ${position.market.symbol}`;
 
+/** Fees and funding change the margin of an isolated position. */
+export function marginOf({ marginType, isolatedWallet, notional, leverage }) {
+  return marginType === "isolated" ? Number(isolatedWallet) : Math.abs(notional) / leverage;
+}
+
 const POSITION = {
   Contract: ({ symbol, market, marginType, leverage }) => {
     const link = element("a", { href: `#${encodeURIComponent(market.symbol)}` }, symbol);
@@ -25,9 +30,7 @@ const POSITION = {
   Entry: priceCell("entryPrice"),
   Mark: priceCell("markPrice"),
   Liquidation: (position) => [priceCell("liquidationPrice")(position), "sell"],
-  Margin: ({ marginType, isolatedWallet, notional, leverage }) => {
-    return inCents(marginType === "isolated" ? isolatedWallet : Math.abs(notional) / leverage);
-  },
+  Margin: (position) => inCents(marginOf(position)),
   Profit: ({ unRealizedProfit }) => profitOf(unRealizedProfit),
 };
 const STOP = {
