@@ -25,6 +25,8 @@ export class FuturesAccount {
     this.makeDialogs();
     this.poll = new Poll(() => this.read(), PROFITS_MS, new Source(...PANELS));
     this.statement = new Poll(() => this.readStatement(), PROFITS_MS, new Source("wallet-balance", "wallet-parts"));
+    // No event tells that a bot has chosen another position mode.
+    byId("order-form").addEventListener("focusin", () => this.refresh());
     this.source = new Source(...PANELS, "orders-panel");
     this.events = new Socket("/page/private/stream", {
       onOpen: () => this.subscribe(),
