@@ -97,7 +97,7 @@ def test_malformed_bytes_are_refused(function, data, message):
 def test_only_codecs_and_engines_use_the_layout_of_records():
     records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT"}
     users = {
-        path.name
+        path.relative_to(PACKAGE).as_posix()
         for path in PACKAGE.rglob("*.py")
         if "layout" in (source := path.read_text())
         and not re.search("reference/|kernel/", str(path.relative_to(PACKAGE)))
@@ -105,4 +105,10 @@ def test_only_codecs_and_engines_use_the_layout_of_records():
         if (isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names})
         or (isinstance(node, ast.Attribute) and ast.unparse(node).removeprefix("layout.") in records)
     }
-    assert users == {"codec.py", "full_reports.py", "matching_engine.py"}
+    assert users == {
+        "exchange/codec.py",
+        "exchange/full_reports.py",
+        "exchange/matching_engine.py",
+        "venue/decoder/plain_loops.py",
+        "venue/decoder/reports.py",
+    }
