@@ -85,6 +85,7 @@ _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
 _SETTINGS_WITH_FUTURES: Final = _SETTINGS_AND_CANCEL + bytes(sorted(OPERATOR_FUTURES_COMMANDS))
 _ORDER_KINDS: Final = (layout.KIND_ORDERS, layout.KIND_TEXT_ORDERS, layout.KIND_SESSION_ORDERS)
+_FUNDING_KINDS: Final = (layout.KIND_FUNDING, layout.KIND_FUNDING_GROUP)
 _NOTHING: Final = pack_batch(b"")
 _REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
@@ -378,7 +379,10 @@ class MatchingEngine(EngineQueries):
         """Execute an administrative batch, which has no command records; yields between pieces of long work."""
         if count == 1 and (listed := (yield from self._list(kind, batch[BATCH_HEADER_BYTES:], index))):
             self.listings += 1
-            return self._answered(kind, [pack_listed(*listed)])
+            number, reason = listed
+            outcome = self._answered(kind, [pack_listed(number, reason)])
+            self._record_refusal(outcome, reason, index)
+            return outcome
         if kind == layout.KIND_GRANTS and self._level >= levels.GRANTS:
             reason = self.grants.execute(batch, count, self._level)
             return self._refused(reason, index) if reason else self._answered(layout.KIND_ORDERS, [])
@@ -405,6 +409,10 @@ class MatchingEngine(EngineQueries):
                     yield from self._enforce_freezes([each.account for each in outcomes], index)
                 outcome = self._answered(kind, [each.pack() for each in outcomes])
                 outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
+                # Each instruction of a funding has its own outcome, which its movements tell.
+                if kind not in _FUNDING_KINDS:
+                    (only,) = outcomes
+                    self._record_refusal(outcome, Reason.DONE_BEFORE if only.is_repeat else only.reason, index)
                 return outcome
         # Reject rather than raise: the batch is already in the log, and every replica has to continue past it.
         return self._refused(Reason.MALFORMED_BATCH, index)
@@ -425,6 +433,11 @@ class MatchingEngine(EngineQueries):
         if self._is_recorded:
             outcome.full_reports = (FullReport(*rejected, reason=reason, index=index, exchange_time=self._time).pack(),)
         return outcome
+
+    def _record_refusal(self, outcome: BatchOutcome, reason: int, index: int) -> None:
+        """Let the journal tell of a refusal that only the answer has; ``reason`` is 0 if there was none."""
+        if reason and self._level >= levels.RECORDED_REFUSALS:
+            outcome.full_reports += self._refused(Reason(reason), index).full_reports
 
     def _require_sound(self) -> None:
         if self._is_changing:

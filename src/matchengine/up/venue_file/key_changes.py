@@ -14,12 +14,16 @@ from matchengine.up.venue_file.roster import assign_accounts
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 
-async def compare_names(roster: Roster, keys: Path, reader: ExchangeReader, found: VenuePlan) -> set[int]:
+async def compare_names(
+    venue: VenueFile, roster: Roster, keys: Path, reader: ExchangeReader, found: VenuePlan
+) -> set[int]:
     """Add the roster's new names to a plan.  Returns the accounts of the people who have left the roster."""
     found.notes += roster.notes
     names = read_names(keys)
+    declared = {"", *(account.name for account in venue.accounts)}
+    taken = {key.account for key in read_keys(keys) if key.trader not in declared}
     try:
-        assigned = await assign_accounts(roster, names, reader)
+        assigned = await assign_accounts(roster, names, taken, reader)
     except RefusedError as error:
         found.obstacles.append(str(error))
         return set()

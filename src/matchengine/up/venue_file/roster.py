@@ -7,7 +7,7 @@ that looks like a part of a name or like the account is read, or the user is tol
 
 import re
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -104,8 +104,13 @@ def _parse_part(text: str) -> str:
     return text and parse_name(text)
 
 
-async def assign_accounts(roster: Roster, names: Mapping[int, str], reader: ExchangeReader) -> dict[int, str]:
-    """The people of a roster by account, given the ``names`` that accounts have; RefusedError if one cannot get any."""
+async def assign_accounts(
+    roster: Roster, names: Mapping[int, str], taken: Container[int], reader: ExchangeReader
+) -> dict[int, str]:
+    """The people of a roster by account; RefusedError if one cannot get any.
+
+    Accounts have the ``names``, and those that are ``taken`` have a key with a name that the venue file lacks.
+    """
     holders = _holders(roster, names)
     assigned: dict[int, str] = {}
     waiting = []
@@ -123,7 +128,8 @@ async def assign_accounts(roster: Roster, names: Mapping[int, str], reader: Exch
         else:
             assigned[account] = name
     for account in roster.accounts:
-        if waiting and account not in names and account not in assigned and await _is_unused(reader, account):
+        has_owner = account in names or account in taken or account in assigned
+        if waiting and not has_owner and await _is_unused(reader, account):
             assigned[account] = waiting.pop(0)
     if waiting:
         raise RefusedError(

@@ -1,7 +1,8 @@
 """What operators have asked of the exchange, in words: every command of the journal that is not an order.
 
-Rules of this file.  The journal has a command as it was sent, and its reports.  They tell whether money has moved and
-whether a rule or a limit was refused.  Other commands have no reports, so all are worded as requests.
+Rules of this file.  The journal has a command as it was sent, and its reports, so all are worded as requests.  The
+reports tell which of them have had no effect.  Below the level RECORDED_REFUSALS, a refused listing, asset, freeze or
+redemption has no report.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -32,6 +33,7 @@ from matchengine.exchange.types import (
     Listing,
     MovementKind,
     Phase,
+    Reason,
     Rule,
     Unit,
 )
@@ -52,6 +54,8 @@ _TRADERS_KINDS: Final = (
     layout.KIND_SESSION_ORDERS,
     layout.KIND_TRADERS,
 )
+#: The reasons for which a batch of rules is refused as a whole.
+_OF_ALL_RULES: Final = (Reason.MALFORMED_BATCH, Reason.ASSET_RETIRED)
 _CALENDAR_HEADER_BYTES: Final = 2
 #: A search reads this many entries at a time, until it has found this many actions or has read this many bytes.
 _STEP_ENTRIES: Final = 256
@@ -157,6 +161,22 @@ class CommandWords:
     def _texts(self, kind: int, count: int, command: bytes) -> Iterator[str]:
         body = command[codec.BATCH_HEADER_BYTES :]
         match kind:
+            case layout.KIND_RULES if len(body) == count * codec.COMMAND_BYTES:
+                yield from self._settings([*codec.unpack_commands(body)])
+            case layout.KIND_FUNDING | layout.KIND_FUNDING_GROUP:
+                yield from self._fundings(money_codec.unpack_funding(body))
+            case layout.KIND_BUST:
+                yield from self._bust(*money_codec.unpack_bust(body))
+            case _:
+                # Any other rejection is of something that was due before the command, and names its instrument.
+                is_refused = any(not each.instrument for each in self._rejections())
+                for text in self._single_request(kind, count, command):
+                    yield self._marked(text, has_effect=not is_refused)
+
+    def _single_request(self, kind: int, count: int, command: bytes) -> Iterator[str]:
+        """The text of a command that is executed or refused as a whole, if it has one."""
+        body = command[codec.BATCH_HEADER_BYTES :]
+        match kind:
             case layout.KIND_INSTRUMENT:
                 yield _listing(command, "instrument")
             case layout.KIND_CONTRACT if listing := unpack_listing(body):
@@ -164,8 +184,6 @@ class CommandWords:
                 yield _listing(command[: codec.BATCH_HEADER_BYTES] + definition, "contract")
             case layout.KIND_SPOT_LISTING if spot := unpack_spot_listing(body):
                 yield self._spot_listing(command[: codec.BATCH_HEADER_BYTES], spot)
-            case layout.KIND_RULES if len(body) == count * codec.COMMAND_BYTES:
-                yield from self._settings([*codec.unpack_commands(body)])
             case layout.KIND_GRANTS if grants := unpack_grants(command, count):
                 yield _grant(*grants)
             case _ if kind in layout.MONEY_KINDS:
@@ -188,6 +206,10 @@ class CommandWords:
     def _full_reports(self) -> Iterator[FullReport]:
         return unpack_full_reports(self._reports or b"")
 
+    def _rejections(self) -> list[FullReport]:
+        """Those of requests, and not of the stop orders that a request has triggered."""
+        return [each for each in self._full_reports() if each.exec_type == ExecType.REJECTED and not each.order_id]
+
     def _marked(self, text: str, *, has_effect: bool) -> str:
         return text if has_effect or self._reports is None else f"{text} (no effect)"
 
@@ -201,7 +223,10 @@ class CommandWords:
 
     def _settings(self, records: Sequence[codec.CommandRecord]) -> Iterator[str]:
         """One text for the neighbours that concern one instrument or account."""
-        refused = {each.command for each in self._full_reports() if each.exec_type == ExecType.REJECTED}
+        rejections = self._rejections()
+        refused = {each.command for each in rejections}
+        if any(each.reason in _OF_ALL_RULES for each in rejections):
+            refused = set(range(len(records)))
         settings = [self._setting(each)._replace(has_effect=place not in refused) for place, each in enumerate(records)]
         for (prefix, has_effect), group in groupby(settings, attrgetter("prefix", "has_effect")):
             details = ", ".join(setting.detail for setting in group)
@@ -260,10 +285,6 @@ class CommandWords:
             case layout.KIND_INSTRUMENT_ASSETS:
                 naming = money_codec.unpack_naming(body)
                 yield f"let {self._symbol(naming.instrument)} {self._trading(naming)}"
-            case layout.KIND_FUNDING | layout.KIND_FUNDING_GROUP:
-                yield from self._fundings(money_codec.unpack_funding(body))
-            case layout.KIND_BUST:
-                yield from self._bust(*money_codec.unpack_bust(body))
             case layout.KIND_FREEZE:
                 account, is_frozen = money_codec.unpack_freeze(body)
                 yield f"{'freeze' if is_frozen else 'unfreeze'} account {account}"
@@ -282,10 +303,8 @@ class CommandWords:
         return f"trade {base} for {quote}, with fees to account {naming.fee_account}"
 
     def _fundings(self, requests: Sequence[money_codec.FundingRequest]) -> Iterator[str]:
-        rows = [row for report in self._full_reports() for row in movements(report)]
-        numbered = {(row.kind, row.source, row.number) for row in rows}
-        moved = {(row.kind, row.account, row.asset, abs(row.amount or row.reserved)) for row in rows}
-        for each in requests:
+        moved = {(report.command, row.kind) for report in self._full_reports() for row in movements(report)}
+        for place, each in enumerate(requests):
             if each.asset == money_codec.NO_ASSET and each.kind not in money_codec.ENDINGS:
                 yield self._marked(f"invalid instruction {each.source} {each.number}", has_effect=False)
                 continue
@@ -300,10 +319,7 @@ class CommandWords:
                 MovementKind.WITHDRAWAL_POSTED: f"post the withdrawal {name}",
                 MovementKind.WITHDRAWAL_VOIDED: f"void the withdrawal {name}",
             }[MovementKind(each.kind)]
-            if each.number:
-                yield self._marked(text, has_effect=(each.kind, each.source, each.number) in numbered)
-            else:
-                yield self._marked(text, has_effect=(each.kind, each.account, each.asset, each.amount) in moved)
+            yield self._marked(text, has_effect=(place, each.kind) in moved)
 
     def _bust(self, fills: Sequence[FullReport], cover: int | None) -> Iterator[str]:
         if not fills:

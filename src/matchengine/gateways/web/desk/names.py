@@ -81,12 +81,6 @@ def editing_names(keys: Path) -> Iterator[Names]:
         replace_file(beside(keys, _SUFFIX), content, BESIDE_MODE)
 
 
-def put_name(keys: Path, account: int, name: str) -> None:
-    """Store one name; see :meth:`Names.put`."""
-    with editing_names(keys) as names:
-        names.put(account, name)
-
-
 def name_of(account: int, traders: Iterable[pb.TraderGrants], names: Mapping[int, str]) -> str:
     """The name to show for an account: that in ``names``, or else its :func:`trader_of`."""
     return names.get(account) or trader_of(account, traders)

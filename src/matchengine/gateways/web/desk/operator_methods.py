@@ -16,7 +16,9 @@ from typing import Any, Final, get_args
 
 from matchengine.errors import ForbiddenError, FundingError, RefusedError, UnknownOutcomeError
 from matchengine.gateways.web.desk.desk import Desk
-from matchengine.gateways.web.desk.names import name_of, parse_name, put_name, read_names, trader_of
+from matchengine.gateways.web.desk.names import editing_names, name_of, parse_name, read_names, trader_of
+from matchengine.gateways.web.desk.page_methods import markets_of_page
+from matchengine.gateways.web.market.market_table import Market
 from matchengine.gateways.web.server.api_errors import NOT_PERMITTED, TIMEOUT, ApiError, missing, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.keys import put_key, read_keys, remove_key, revoked_keys
@@ -26,6 +28,7 @@ from matchengine.gateways.web.server.order_session import TIMEOUT_S
 from matchengine.gateways.web.server.signatures import ApiKey, sign
 from matchengine.replication.auth.identity import is_client_name
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client import fundings
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
 from matchengine.venue.client.arguments import PhaseName, RuleArguments, assets_of, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
@@ -36,7 +39,7 @@ from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 from matchengine.venue.typed_records import ReportRow, row_of
 
-#: Of the deposits of all operators.
+#: Of the deposits and withdrawals of all operators.
 _SOURCE: Final = "operators"
 _LAST_ACCOUNT: Final = 2**32 - 1
 _WHOLE_FEE: Final = 1_000_000
@@ -116,14 +119,18 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
     granted = (part.first for each in traders for part in each.accounts if part.first == part.last)
     known = sorted(account for account in {*balances, *keys, *granted} if account >= first)
 
-    await desk.market_data.symbols()
-    has_contracts = bool(desk.market_data.hidden)
+    markets = await markets_of_page(desk, call)
+    has_contracts = any(market.contract_row for market in markets)
+    of_markets = await desk.market_data.table.answers(_purposes, markets, _purposes)
+    purposes = {account: purpose for each in of_markets for account, purpose in each.items()}
 
     async def row(account: int) -> dict[str, Any]:
         status = await reader.for_account(account).account_status(omit_settled=True, omit_positions=True)
         return {
             "account": account,
             "name": name_of(account, traders, names),
+            "isNameStored": account in names,
+            "purpose": purposes.get(account),
             "blocked": status.limits.blocked,
             "keys": len(keys[account]),
             "apiKeys": keys[account],
@@ -137,6 +144,15 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
         "assets": [{"asset": each.symbol, "decimals": each.decimals} for each in await reader.assets()],
         "nextDeposit": (await reader.funding_status(_SOURCE, omit_totals=True)).next_numbers[_SOURCE],
     }
+
+
+def _purposes(market: Market) -> dict[int, str]:
+    """What the accounts that a market's terms name are for."""
+    if market.contract_row:
+        terms = market.contract().terms
+        return {terms.fund_account: "insurance fund", terms.fee_account: "fees"}
+    instrument = market.status().instrument
+    return {instrument.assets.fee_account: "fees"} if instrument.HasField("assets") else {}
 
 
 async def _futures_of(reader: ExchangeReader) -> dict[str, Any]:
@@ -248,7 +264,8 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
     symbol, base, quote, tick, lot = map(parameters.text, ("symbol", "base", "quote", "tick", "lot"))
     sizes = (parameters.decimal("tick"), parameters.decimal("lot"))
     fee_account = _account(call, "feeAccount", 0)
-    maker, taker = (parameters.number(name, 0, high=_WHOLE_FEE) for name in ("makerFee", "takerFee"))
+    maker = _maker_fee(call)
+    taker = parameters.number("takerFee", 0, high=_WHOLE_FEE)
     closes_at = parameters.time_ns("closesAt") if parameters.has("closesAt") else 0
     wanted_rules: RuleArguments = {"positions": True, "maker_fee": maker, "taker_fee": taker}
     if closes_at:
@@ -263,9 +280,10 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
         status = await reader.instrument_status(symbol)
         old = status.instrument
         rules = status.rules
-        terms = old.assets.base, old.assets.quote, old.assets.fee_account, rules.maker_fee, rules.taker_fee
+        old_maker = rules.maker_fee - rules.maker_rebate
+        terms = old.assets.base, old.assets.quote, old.assets.fee_account, old_maker, rules.taker_fee
         has_other_close = closes_at not in (0, rules.closes_at)
-        has_rules = rules.positions or rules.maker_fee or rules.taker_fee
+        has_rules = rules.positions or old_maker or rules.taker_fee
         lacks_only_rules = not has_rules and wanted.items() <= assets_of(old).items()
         is_complete = old.HasField("assets") and not lacks_only_rules
         has_other_terms = is_complete and (has_other_close or terms != (base, quote, fee_account, maker, taker))
@@ -285,11 +303,19 @@ async def list_instrument(desk: Desk, call: Call) -> dict[str, str]:
                 await client.set_assets(symbol, **wanted)
         except RefusedError:
             if is_listed:
-                earlier: Any = {name: getattr(rules, name) for name in wanted_rules}
+                earlier: Any = {name: getattr(rules, name) for name in wanted_rules} | {"maker_fee": old_maker}
                 await client.set_rules(symbol, **earlier)
             raise
     await desk.market_data.symbols()  # so that the next request finds it
     return {"text": text}
+
+
+def _maker_fee(call: Call) -> int:
+    """In millionths; below 0 for a rebate."""
+    text = call.parameters.peek("makerFee")
+    size = call.parameters.replaced("makerFee", text.removeprefix("-")) if text else call.parameters
+    rate = size.number("makerFee", 0, high=_WHOLE_FEE)
+    return -rate if text.startswith("-") else rate
 
 
 async def redeem(desk: Desk, call: Call) -> dict[str, str]:
@@ -333,13 +359,36 @@ async def block(desk: Desk, call: Call) -> dict[str, str]:
 
 async def deposit(desk: Desk, call: Call) -> dict[str, str]:
     """Credit an account, once for each ``number``."""
-    account = _account(call)
-    asset = call.parameters.text("asset")
-    amount = call.parameters.text("amount")
-    number = call.parameters.number("number", low=1)
+    account, asset, amount, number = _funds(call)
+    instruction = fundings.deposit(account, asset, amount, source=_SOURCE, number=number)
+    return await _fund(desk, call, [instruction], f"deposited {amount} {asset} in account {account}")
+
+
+async def withdraw(desk: Desk, call: Call) -> dict[str, str]:
+    """Take free funds out of an account, once for each ``number``."""
+    account, asset, amount, number = _funds(call)
+    # In one log entry, so that no failure leaves the funds locked.
+    instructions = [
+        fundings.withdraw(account, asset, amount, source=_SOURCE, number=number),
+        fundings.post_withdrawal(_SOURCE, number),
+    ]
+    return await _fund(desk, call, instructions, f"took {amount} {asset} back from account {account}")
+
+
+def _funds(call: Call) -> tuple[int, str, str, int]:
+    parameters = call.parameters
+    return _account(call), parameters.text("asset"), parameters.text("amount"), parameters.number("number", low=1)
+
+
+async def _fund(desk: Desk, call: Call, instructions: Sequence[pb.Funding], text: str) -> dict[str, str]:
+    """Execute instructions, of which the first decides the outcome."""
     async with _session(desk, call) as client:
-        outcome = await client.deposit(account, asset, amount, source=_SOURCE, number=number)
-    text = f"deposited {amount} {asset} in account {account}"
+        try:
+            outcome, *_ = await client.fund(instructions)
+        except FundingError as error:
+            outcome, *_ = error.outcomes
+    if outcome.reason:
+        raise RefusedError(f"{outcome.reason}: {outcome.text}")
     return {"text": f"done before, so nothing moves: {text}" if outcome.repeated else text}
 
 
@@ -361,7 +410,7 @@ async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
     assert call.key is not None
     account = _account(call)
     request_id = call.parameters.text("requestId")
-    given = call.parameters.optional("name")
+    given = _name(call) if call.parameters.optional("name") else ""
     if len(request_id) < _SHORTEST_ID:
         raise missing("requestId", wrong("requestId", request_id, f"is not {_SHORTEST_ID} or more random characters"))
     # With the operator's own key in it, no request can name a key that another has made, and read its secret.
@@ -372,14 +421,7 @@ async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
     if not (is_repeated := file.find(name) is not None):
         if call.is_click and name in revoked_keys(file.path):
             raise RefusedError(f"requestId: its key {name[:_SHOWN_OF_KEY]} was made, and has been revoked since")
-        trader = trader_of(account, (await desk.server.reader_of(call).grants()).traders)
-        if given and is_client_name(given) and account not in read_names(file.path):
-            trader = given
-        elif given:
-            trader = trader or f"account{account}"
-            _store_name(desk, call, account)
-        elif not trader:
-            raise missing("name", f"account {account} has no name yet; give it one")
+        trader = await _name_for_key(desk, call, account, given)
         # First, so that there is no key of which the journal does not tell.
         async with _session(desk, call, FOR_KEY + name[:_SHOWN_OF_KEY]) as client:
             await client.grant(trader, [(account, account)])
@@ -395,6 +437,25 @@ async def make_key(desk: Desk, call: Call) -> dict[str, Any]:
     if is_repeated:
         text = f"done before: {text}"
     return {"text": text, "apiKey": key.key, "secret": key.secret, "account": account, "name": shown}
+
+
+async def _name_for_key(desk: Desk, call: Call, account: int, given: str) -> str:
+    """Give an account the name that comes with its new key, unless it has another one; returns the key's trader."""
+    traders = (await desk.server.reader_of(call).grants()).traders
+    names = read_names(desk.server.settings.keys.path)
+    trader = trader_of(account, traders)
+    shown = name_of(account, traders, names)
+    if not given and not shown:
+        raise missing("name", f"account {account} has no name yet; give it one")
+    if given and given.casefold() != shown.casefold():
+        if account in names:
+            remedy = "check the number, or rename the account first if both are one person"
+            raise RefusedError(f"name: account {account} belongs to {shown}, not to {given}; {remedy}")
+        call.parameters.require_all_read()
+        _store_name(desk, account, given, traders, may_replace=False)
+        if is_client_name(given):
+            return given
+    return trader or (shown if is_client_name(shown) else f"account{account}")
 
 
 async def revoke_key(desk: Desk, call: Call) -> dict[str, str]:
@@ -420,9 +481,10 @@ async def rename(desk: Desk, call: Call) -> dict[str, str]:
     name = _name(call)
     text = f"account {account} has the name {name}"
     await _admit(desk, call)
+    traders = (await desk.server.reader_of(call).grants()).traders
     if await _is_resent(desk, call):
         return _done_before(text, is_in_effect=read_names(desk.server.settings.keys.path).get(account) == name)
-    _store_name(desk, call, account)
+    _store_name(desk, account, name, traders, may_replace=True)
     return {"text": text}
 
 
@@ -434,10 +496,15 @@ def _name(call: Call) -> str:
         raise missing("name", wrong("name", text, str(error))) from None
 
 
-def _store_name(desk: Desk, call: Call, account: int) -> None:
-    call.parameters.require_all_read()
-    with _writing():
-        put_name(desk.server.settings.keys.path, account, _name(call))
+def _store_name(desk: Desk, account: int, name: str, traders: Sequence[pb.TraderGrants], *, may_replace: bool) -> None:
+    """Raises RefusedError if another account is shown with the name."""
+    namesakes = (each for each in traders if each.trader.casefold() == name.casefold())
+    granted = {part.first for each in namesakes for part in each.accounts if part.first == part.last}
+    with _writing(), editing_names(desk.server.settings.keys.path) as names:
+        # An account without a stored name is shown with its trader's.
+        if holders := granted - {account, *names.by_account}:
+            raise RefusedError(f"account {min(holders)} has the name {name} already")
+        names.put(account, name, may_replace=may_replace)
 
 
 @contextmanager
@@ -455,8 +522,6 @@ def _operation(method: str, path: str, handle: Callable[[Desk, Call], Awaitable[
         except ForbiddenError as error:
             detail = f"this gateway's certificate is not an administrator's, so it serves no operators ({error})"
             raise ApiError(*NOT_PERMITTED[:2], 403, detail=detail) from error
-        except FundingError as error:
-            raise RefusedError(str(error)) from error
         except UnknownOutcomeError as error:
             raise ApiError(*TIMEOUT, detail="the cluster has not answered in time; repeat the request") from error
 
@@ -474,6 +539,7 @@ OPERATOR_OPERATIONS: Final[Sequence[ApiOperation[Desk]]] = (
     _operation("POST", "phase", set_phase),
     _operation("POST", "block", block),
     _operation("POST", "deposit", deposit),
+    _operation("POST", "withdraw", withdraw),
     _operation("POST", "bust", bust),
     _operation("POST", "key", make_key),
     _operation("POST", "revoke", revoke_key),

@@ -84,9 +84,14 @@ async def _closing_by_calendar(desk: Desk) -> set[str]:
     return {symbol for calendar in closing for symbol in calendar.symbols}
 
 
+async def markets_of_page(desk: Desk, call: Call) -> list[Market]:
+    """All spot markets and contracts, with their statuses and terms."""
+    return await all_markets(desk, call, _on_the_page, Wanted(status=True, contract=True))
+
+
 async def markets(desk: Desk, call: Call) -> dict[str, Any]:
     """All spot markets and contracts with their phases, of which Binance knows fewer."""
-    found = await all_markets(desk, call, _on_the_page, Wanted(status=True, contract=True))
+    found = await markets_of_page(desk, call)
     rows = await desk.market_data.table.answers(_row_of, found, partial(_row_of, desk.server.settings.quote))
     may_have_calendar = any(row["phaseEnds"] for row in rows)
     if may_have_calendar and (closing := await _closing_by_calendar(desk)):

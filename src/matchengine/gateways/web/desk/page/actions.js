@@ -8,7 +8,11 @@ import { Table } from "./table.js";
 
 const PATH = "/operator/actions";
 const EVERY_MS = 5000;
-const ACTION = { Time: ({ time }) => [timeOf(time), "quiet"], Who: ({ who }) => who, What: ({ what }) => what };
+const ACTION = {
+  Time: ({ time }) => [timeOf(time), "quiet"],
+  Who: ({ who }) => who,
+  What: ({ what }) => [what, what.endsWith("(no effect)") ? "gone" : ""],
+};
 
 export class Actions {
   constructor(signer) {

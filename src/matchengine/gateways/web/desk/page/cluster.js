@@ -2,7 +2,7 @@
 
 import { Socket } from "./api.js";
 import { byId, element, timeOf } from "./dom.js";
-import { Source } from "./freshness.js";
+import { Source, blame } from "./freshness.js";
 import { Poll } from "./poll.js";
 import { showRates } from "./rates.js";
 import { Table } from "./table.js";
@@ -10,10 +10,18 @@ import { Table } from "./table.js";
 const LEADERS = 8;
 const DETAILS_MS = 5000;
 
+const ROLES = {
+  leader: ["leader", "leads"],
+  pre_candidate: "seeks a majority",
+  candidate: "asks for votes",
+  shutdown: ["shut down", "gone"],
+  "no answer": ["does not answer", "gone"],
+};
+
 const source = new Source("cluster-panel");
 const COLUMNS = {
   Node: ({ id, address }) => element("span", { title: address ?? id }, id || address || "unknown"),
-  Role: ({ role }) => (role === "no answer" ? ["does not answer", "gone"] : [role, role === "leader" ? "leads" : ""]),
+  Role: ({ role }) => ROLES[role] ?? role,
   Term: ({ term }) => term || "",
   Behind: ({ lag }) => (Number.isInteger(lag) ? `${lag} ${lag === 1 ? "entry" : "entries"}` : ""),
   State: state,
@@ -45,6 +53,7 @@ export function watchCluster() {
 }
 
 function tellSilence(error) {
+  blame("");
   source.fail(error);
   byId("health").textContent = "The gateway does not answer.";
   showRates(null);
@@ -54,6 +63,7 @@ function render({ nodes, mayFail, agree, hashIndex, leaders, totals }) {
   source.succeed();
   showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");
+  blame(leader ? "" : "the cluster has no leader");
   byId("health").textContent = leader
     ? `${mayFail ? `${mayFail} more` : "No"} ${mayFail > 1 ? "nodes" : "node"} may fail.`
     : "There is no leader. Orders wait.";

@@ -4,6 +4,7 @@ import { byId, setText, timeOf } from "./dom.js";
 
 const sources = [];
 let note = "";
+let cause = "";
 
 /** A poll or a socket, which keeps the panels with these ids up to date. */
 export class Source {
@@ -32,11 +33,18 @@ export function tell(text) {
   render();
 }
 
+/** Set what is known to make requests fail, or "".  A request that gets no answer cannot tell that by itself. */
+export function blame(text) {
+  if (text === cause) return;
+  cause = text;
+  render();
+}
+
 function render() {
   const failing = sources.filter(({ failure }) => failure);
   failing.sort((one, other) => one.failure.sinceMs - other.failure.sinceMs);
   const why = failing[0]?.failure.message.replace(/\.$/, "");
-  setText("connection", why ? `Not live: ${why}. Trying again …` : note);
+  setText("connection", why ? `Not live: ${cause || why}. Trying again …` : note);
   for (const id of sources.flatMap(({ panels }) => panels)) {
     const first = failing.find(({ panels }) => panels.includes(id));
     if (first) byId(id).dataset.old = `Not updated since ${timeOf(first.failure.sinceMs)}`;

@@ -1,18 +1,22 @@
 // What an operator's key can do with markets, accounts and trades.
 
 import { Actions } from "./actions.js";
-import { byId, element, setOptions } from "./dom.js";
+import { byId, element, inWords, setOptions } from "./dom.js";
 import { grouped, inCents, mean, profitOf, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Source } from "./freshness.js";
+import { Intention } from "./intentions.js";
 import { phaseInWords } from "./market.js";
 import { Poll } from "./poll.js";
+import { ask, showSecret } from "./questions.js";
 import { Table } from "./table.js";
-import { Trades } from "./trades.js";
+import { FIRST_FLOW_ACCOUNT, Trades } from "./trades.js";
 
 const ROWS = 10;
 const ACCOUNTS_MS = 5000;
 const FAILED = "Not done";
+/** Enough to tell operators apart who share a browser. */
+const STORED_OF_KEY = 8;
 
 const MARKET = {
   Market: ({ symbol }) => [symbol, "leads"],
@@ -25,11 +29,33 @@ const MARKET = {
 };
 const ACCOUNT = {
   Account: ({ account }) => account,
-  Name: ({ name }) => name || ["–", "quiet"],
+  Name: (row) => row.name || [purposeOf(row) || "–", "quiet"],
   State: ({ blocked }) => (blocked ? element("span", { className: "phase halted" }, "Blocked") : ["Active", "quiet"]),
   Keys: ({ keys }) => keys,
   Balances: ({ balances, futures }) => element("ul", {}, ...balances.map(balance), ...(futures ? inFutures(futures) : [])),
 };
+
+/** What the venue itself uses an account for, or "". */
+function purposeOf({ account, purpose }) {
+  if (purpose) return inWords(purpose);
+  return account >= FIRST_FLOW_ACCOUNT ? "Order flow" : "";
+}
+
+function offersFor(row) {
+  const { name, keys, blocked, balances } = row;
+  const ofFunds = ["Trades", "Fund", ...(balances.length ? ["Take back"] : [])];
+  const isOfVenue = purposeOf(row) && !name && !keys;
+  if (isOfVenue) return [...ofFunds, ...(blocked ? ["Unblock"] : [])];
+  return [...ofFunds, "Rename", "New key", ...(keys ? ["Revoke key"] : []), blocked ? "Unblock" : "Block"];
+}
+
+/** Whose an account is, as the rest of a sentence; "" if it is nobody's. */
+function ownership(row) {
+  const keys = `${row.keys || "no"} ${row.keys > 1 ? "keys" : "key"}`;
+  if (row.name) return `belongs to ${row.name}, and has ${keys}`;
+  if (purposeOf(row)) return `is the venue's own (${purposeOf(row).toLowerCase()})`;
+  return row.keys ? `has no name, but ${keys}` : "";
+}
 
 function balance({ asset, free, locked }) {
   const more = Number(locked) ? ` + ${trimmed(locked)} locked` : "";
@@ -74,6 +100,7 @@ export class Operator {
       instrument: (values, tell) => this.list(values, tell),
       redeem: (values, tell) => this.say("redeem", values, tell),
       deposit: (values, tell) => this.deposit(values, tell),
+      withdraw: (values, tell) => this.moveFunds("withdraw", values, tell),
       key: (values, tell) => this.makeKey(values, tell),
       block: (values, tell) => this.say("block", { ...values, blocked: true }, tell),
       revoke: (values, tell) => this.say("revoke", values, tell),
@@ -84,41 +111,39 @@ export class Operator {
     for (const [name, send] of Object.entries(sends)) {
       this.dialogs[name] = new Dialog(`new-${name}`, FAILED, send);
     }
-    for (const name of ["asset", "instrument", "redeem", "deposit", "key", "bust"]) {
+    for (const name of ["asset", "instrument", "redeem", "deposit", "withdraw", "key", "bust"]) {
       byId(`open-${name}`).onclick = () => this.dialogs[name].open();
     }
-    const { deposit } = this.dialogs;
-    deposit.stepOf = () => {
-      const { decimals } = this.assets.find(({ asset }) => asset === deposit.fields.asset.value);
-      return (10 ** -decimals).toFixed(decimals);
-    };
+    for (const dialog of [this.dialogs.deposit, this.dialogs.withdraw]) {
+      dialog.stepOf = () => {
+        const { decimals } = this.assets.find(({ asset }) => asset === dialog.fields.asset.value);
+        return (10 ** -decimals).toFixed(decimals);
+      };
+    }
     const { tradeId, about } = this.dialogs.bust.fields;
     tradeId.oninput = () => (about.value = "");
-    // The secret is shown once, and is not kept in the document.
-    byId("secret").onclose = () => byId("secret-form").reset();
-    byId("secret-close").onclick = () => byId("secret").close();
   }
 
   makeTables() {
-    const { deposit, key, block, revoke, name: rename } = this.dialogs;
+    const { deposit, withdraw, key, block, revoke, name: rename } = this.dialogs;
     const atOnce = (path, values) => attempt((tell) => this.say(path, values, tell), FAILED);
+    const start = (market) => attempt((tell) => this.startTrading(market, tell), FAILED);
     this.markets = new Table("markets", MARKET, {
       key: ({ symbol }) => symbol,
       name: ({ symbol }) => symbol,
       none: "No market yet. Add two assets, and list one.",
-      offers: ({ phase }) => [phase === "halted" ? "Resume" : "Halt"],
+      offers: ({ phase }) => ({ halted: ["Resume"], continuous: ["Halt"] })[phase] ?? ["Start trading", "Halt"],
       actions: {
         Halt: ({ symbol }) => atOnce("phase", { symbol, phase: "halted" }),
-        Resume: ({ symbol }) => atOnce("phase", { symbol, phase: "continuous" }),
+        Resume: start,
+        "Start trading": start,
       },
     });
     this.accounts = new Table("accounts", ACCOUNT, {
       key: ({ account }) => account,
       name: ({ account }) => `account ${account}`,
       none: "No account yet. Funds or a key make one.",
-      offers: ({ blocked, keys }) => {
-        return ["Trades", "Fund", "Rename", "New key", ...(keys ? ["Revoke key"] : []), blocked ? "Unblock" : "Block"];
-      },
+      offers: offersFor,
       actions: {
         Trades: ({ account }) => this.trades.showAccount(account),
         Rename: ({ account, name }) => rename.open({ account, name, about: `Account ${account}` }),
@@ -128,6 +153,7 @@ export class Operator {
           revoke.open({ about: `Account ${account} ${name}`, apiKey: apiKeys[0] });
         },
         Fund: ({ account }) => deposit.open({ account }),
+        "Take back": ({ account }) => withdraw.open({ account }),
         "New key": ({ account, name }) => key.open({ account, name }),
         Block: ({ account, name }) => block.open({ account, about: `Account ${account} ${name}` }),
         Unblock: ({ account }) => atOnce("block", { account, blocked: false }),
@@ -151,12 +177,19 @@ export class Operator {
     this.next = nextAccount;
     byId("next-accounts").disabled = nextAccount === null;
     byId("previous-accounts").disabled = this.pages.length === 1;
-    const { deposit, instrument, redeem } = this.dialogs;
+    const { deposit, withdraw, instrument, redeem } = this.dialogs;
     const { base, quote } = instrument.fields;
-    for (const select of [deposit.fields.asset, base, quote, redeem.fields.asset, redeem.fields.currency]) {
+    const { asset, currency } = redeem.fields;
+    for (const select of [deposit.fields.asset, withdraw.fields.asset, base, quote, asset, currency]) {
       // None is chosen at first, so that none is taken by mistake.
       setOptions(select, ["", ...assets.map(({ asset }) => asset)]);
     }
+  }
+
+  /** The row of an account, if it has one. */
+  async find(account) {
+    const { accounts } = await this.signer.read("/operator/accounts", { fromAccount: account, limit: 1 });
+    return accounts.find((row) => row.account === Number(account));
   }
 
   // --- changes -----------------------------------------------------------------------------
@@ -176,31 +209,60 @@ export class Operator {
     return this.say("instrument", closesAt ? { ...terms, closesAt: Date.parse(closesAt) } : terms, tell);
   }
 
+  async startTrading({ symbol, auctionPrice, auctionQty }, tell) {
+    if (auctionPrice) {
+      const trade = `At present, ${grouped(auctionQty)} would trade at ${grouped(auctionPrice)}.`;
+      await ask(`The orders that ${symbol} has collected are executed at one price. ${trade}`, "Start trading");
+    }
+    return this.say("phase", { symbol, phase: "continuous" }, tell);
+  }
+
   async deposit(values, tell) {
-    this.number ??= (await this.signer.read("/operator/accounts", { limit: 1 })).nextDeposit;
-    return sentence(await this.changeOnce("number", "deposit", values, tell));
+    const { account, asset, amount } = values;
+    if (!(await this.find(account))) {
+      await ask(`Account ${account} has no name, key or funds. Deposit ${amount} ${asset} in it?`, "Deposit anyway");
+    }
+    return this.moveFunds("deposit", values, tell);
+  }
+
+  async moveFunds(path, values, tell) {
+    const intention = this.intention(path, Number(values.account), values.asset, Number(values.amount));
+    const nextNumber = async () => (await this.signer.read("/operator/accounts", { limit: 1 })).nextDeposit;
+    try {
+      return await intention.carryOut(nextNumber, (number) => this.say(path, { ...values, number }, tell));
+    } catch (error) {
+      // Another instruction has the number, so this one was never executed.
+      if (error.message.startsWith("NUMBER_REUSED")) return this.moveFunds(path, values, tell);
+      throw error;
+    }
   }
 
   async makeKey(values, tell) {
-    this.requestId ??= crypto.randomUUID();
-    const answer = await this.changeOnce("requestId", "key", values, tell);
-    const { elements } = byId("secret-form");
-    for (const name of ["apiKey", "secret"]) elements[name].value = answer[name];
-    elements.about.value = `Account ${answer.account} ${answer.name}`;
-    byId("secret").showModal();
+    const { account, name } = values;
+    const intention = this.intention("key", Number(account), name);
+    const answer = await intention.carryOut(
+      async () => {
+        await this.askAboutOwner(account, name);
+        return crypto.randomUUID();
+      },
+      (requestId) => this.change("key", { ...values, requestId }, tell),
+    );
+    showSecret(answer);
     return sentence(answer);
   }
 
-  /** A change with the parameter `name` that makes it take effect once.  This is kept until there is an answer. */
-  async changeOnce(name, path, values, tell) {
-    try {
-      const answer = await this.change(path, { ...values, [name]: this[name] }, tell);
-      this[name] = null;
-      return answer;
-    } catch (error) {
-      if (error.status < 500) this[name] = null;
-      throw error;
-    }
+  async askAboutOwner(account, name) {
+    const row = await this.find(account);
+    if (!row || !ownership(row)) return;
+    const isOther = name && name.toLowerCase() !== row.name.toLowerCase();
+    // The gateway refuses that, and names the owner.
+    if (isOther && row.isNameStored) return;
+    const holder = isOther ? `${name} would get` : "A new key gives";
+    await ask(`Account ${account} ${ownership(row)}. ${holder} the use of all its funds.`, "Make the key anyway");
+  }
+
+  intention(...terms) {
+    return new Intention(this.signer.key.slice(0, STORED_OF_KEY), ...terms);
   }
 }
 

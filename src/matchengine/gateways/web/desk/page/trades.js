@@ -12,7 +12,7 @@ const ROWS = 10;
 /** Slowly enough to find a trade and click on it. */
 const EVERY_MS = 5000;
 /** The accounts from here on are those of a venue's order flow. */
-const FIRST_FLOW_ACCOUNT = 1_000_000_000;
+export const FIRST_FLOW_ACCOUNT = 1_000_000_000;
 
 function party(account, name) {
   if (!name) return account >= FIRST_FLOW_ACCOUNT ? ["Order flow", "quiet"] : account;
@@ -23,8 +23,8 @@ function party(account, name) {
 const inWords = (account, name) => (name ? `${name} (${account})` : `account ${account}`);
 
 const TRADE = {
-  Trade: ({ id }) => id,
-  Time: ({ time, busted }) => [busted ? "busted" : timeOf(time), busted ? "gone" : "quiet"],
+  Trade: ({ id, busted }) => (busted ? [`${id}, busted`, "gone"] : id),
+  Time: ({ time }) => [timeOf(time), "quiet"],
   Price: ({ price }) => grouped(price),
   Quantity: ({ qty }) => grouped(qty),
   Buyer: ({ buyer, buyerName }) => party(buyer, buyerName),
