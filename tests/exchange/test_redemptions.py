@@ -155,7 +155,7 @@ def test_a_refusal_changes_nothing(held, prepare, packed, reason):
     held.restart()
     before = held.engine.state_hash()
     assert held.request(packed).reason == reason
-    assert (held.engine.state_hash(), held.told) == (before, [])
+    assert (held.engine.state_hash(), [each.exec_type for each in held.told]) == (before, [ExecType.REJECTED])
 
 
 def test_a_withdrawal_that_has_ended_is_no_obstacle(held):

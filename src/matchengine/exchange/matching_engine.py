@@ -85,7 +85,8 @@ _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
 _SETTINGS_WITH_FUTURES: Final = _SETTINGS_AND_CANCEL + bytes(sorted(OPERATOR_FUTURES_COMMANDS))
 _ORDER_KINDS: Final = (layout.KIND_ORDERS, layout.KIND_TEXT_ORDERS, layout.KIND_SESSION_ORDERS)
-_FUNDING_KINDS: Final = (layout.KIND_FUNDING, layout.KIND_FUNDING_GROUP)
+#: Each of their requests that takes effect has a report, so the journal needs none for a refusal.
+_KINDS_WITH_REPORTS: Final = (layout.KIND_FUNDING, layout.KIND_FUNDING_GROUP, layout.KIND_BUST)
 _NOTHING: Final = pack_batch(b"")
 _REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
@@ -396,26 +397,34 @@ class MatchingEngine(EngineQueries):
                 return self._refused(settings, index)
             yield from self._set_ahead(settings, index)
             return self._answered(layout.KIND_ORDERS, [])
-        if kind in layout.MONEY_KINDS and self._level >= levels.BALANCES:
-            body, bookings = batch[BATCH_HEADER_BYTES:], Bookings(self._books, self._level, self._time, index)
-            controls = self._controls(index)
-            outcomes = yield from self._treasury.execute(kind, count, body, self._table, bookings, controls)
-            if outcomes is not None:
-                if kind == layout.KIND_INSTRUMENT_ASSETS:
-                    self.listings += 1
-                if kind == layout.KIND_FREEZE:
-                    if self._house.note_freezes():
-                        yield from controls.run_ahead(_NOTHING)
-                    yield from self._enforce_freezes([each.account for each in outcomes], index)
-                outcome = self._answered(kind, [each.pack() for each in outcomes])
-                outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
-                # Each instruction of a funding has its own outcome, which its movements tell.
-                if kind not in _FUNDING_KINDS:
-                    (only,) = outcomes
-                    self._record_refusal(outcome, Reason.DONE_BEFORE if only.is_repeat else only.reason, index)
-                return outcome
+        is_money = kind in layout.MONEY_KINDS and self._level >= levels.BALANCES
+        if is_money and (executed := (yield from self._execute_money(batch, kind, count, index))):
+            return executed
         # Reject rather than raise: the batch is already in the log, and every replica has to continue past it.
         return self._refused(Reason.MALFORMED_BATCH, index)
+
+    def _execute_money(
+        self, batch: bytes, kind: int, count: int, index: int
+    ) -> Generator[None, None, BatchOutcome | None]:
+        """Execute a batch of the treasury; None if it is malformed."""
+        body = batch[BATCH_HEADER_BYTES:]
+        bookings = Bookings(self._books, self._level, self._time, index)
+        controls = self._controls(index)
+        outcomes = yield from self._treasury.execute(kind, count, body, self._table, bookings, controls)
+        if outcomes is None:
+            return None
+        if kind == layout.KIND_INSTRUMENT_ASSETS:
+            self.listings += 1
+        if kind == layout.KIND_FREEZE:
+            if self._house.note_freezes():
+                yield from controls.run_ahead(_NOTHING)
+            yield from self._enforce_freezes([each.account for each in outcomes], index)
+        outcome = self._answered(kind, [each.pack() for each in outcomes])
+        outcome.full_reports = (b"".join(bookings.reports),) if self._is_recorded and bookings.reports else ()
+        if kind not in _KINDS_WITH_REPORTS:
+            (only,) = outcomes
+            self._record_refusal(outcome, Reason.DONE_BEFORE if only.is_repeat else only.reason, index)
+        return outcome
 
     def _controls(self, index: int) -> MarketControls:
         contracts = self.futures.markets

@@ -104,7 +104,8 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     first = desk.read("accounts", limit=1)
     balances = [{"asset": "USD", "free": "5000.00", "locked": "0.00"}]
     keys = {"keys": 1, "apiKeys": [alice.key]}
-    assert first["accounts"] == [{"account": 1, "name": "alice", "blocked": True, **keys, "balances": balances}]
+    owner = {"name": "alice", "isNameStored": True, "purpose": None}
+    assert first["accounts"] == [{"account": 1, **owner, "blocked": True, **keys, "balances": balances}]
     rest = desk.read("accounts", fromAccount=first["nextAccount"])
     assert ([each["account"] for each in rest["accounts"]], rest["nextAccount"], rest["nextDeposit"]) == ([2], None, 2)
     desk.do("block", account=1, blocked="false")

@@ -21,7 +21,7 @@ const STORED_OF_KEY = 8;
 const MARKET = {
   Market: ({ symbol }) => [symbol, "leads"],
   Assets: ({ base, quote }) => `${base} / ${quote}`,
-  Phase: ({ phase }) => element("span", { className: `phase ${phase}` }, phaseInWords(phase)),
+  Phase: phaseOf,
   Tick: ({ tick }) => tick,
   Lot: ({ lot }) => lot,
   "Last price": ({ lastPrice }) => grouped(lastPrice),
@@ -34,6 +34,12 @@ const ACCOUNT = {
   Keys: ({ keys }) => keys,
   Balances: ({ balances, futures }) => element("ul", {}, ...balances.map(balance), ...(futures ? inFutures(futures) : [])),
 };
+
+function phaseOf({ phase, auctionPrice, auctionQty }) {
+  const name = element("span", { className: `phase ${phase}` }, phaseInWords(phase));
+  if (!auctionPrice) return name;
+  return element("span", {}, name, element("span", { className: "note" }, `${grouped(auctionQty)} at ${grouped(auctionPrice)}`));
+}
 
 /** What the venue itself uses an account for, or "". */
 function purposeOf({ account, purpose }) {
