@@ -13,6 +13,7 @@ from matchengine.exchange.codec import (
     ReportRecord,
     unpack_answer,
     unpack_batch,
+    unpack_listed,
 )
 from matchengine.exchange.full_reports import WAITS, Liquidity, unpack_full_reports
 from matchengine.exchange.layout import KIND_ORDERS
@@ -42,7 +43,8 @@ class Model:
         while execution.step() is None:
             pass
         if execution.reports[0][1] != KIND_ORDERS:
-            assert (fulls, moved) == ([], [])
+            _, reason = unpack_listed(execution.reports[0])
+            assert ([full.reason for full in fulls], moved) == ([reason] if reason else [], [])
             self.seen["new sizes"] += len(engine.instruments) > len(books) and any(before.values())
             return
         notices = b"".join(engine.take_notices())

@@ -48,18 +48,32 @@ def grant(*accounts):
 #: Commands that are executed, and after them one that is refused.
 CASES = {
     "listing": (instrument_batch(b"NEW"), instrument_batch(b"NEW", tick=5)),
-    "change": (instrument_batch(b"ACME", tick=5, reserved=Listing.CHANGE), instrument_batch(b"NO", reserved=Listing.CHANGE)),
+    "change": (
+        instrument_batch(b"ACME", tick=5, reserved=Listing.CHANGE),
+        instrument_batch(b"NO", reserved=Listing.CHANGE),
+    ),
     "delisting": (instrument_batch(b"ACME", reserved=Listing.DELIST),) * 2,
     "listing with assets": (spot_listing(0), spot_listing(1)),
     "contract": (CONTRACT, contract_listing("OTHER", "1", "1", asset=9)),
-    "mark": (CONTRACT, operation(FuturesCommand.SET_MARK, 10**8, instrument=2), operation(FuturesCommand.SET_MARK, 10**8, instrument=1)),
+    "mark": (
+        CONTRACT,
+        operation(FuturesCommand.SET_MARK, 10**8, instrument=2),
+        operation(FuturesCommand.SET_MARK, 10**8, instrument=1),
+    ),
     "rule": (HALT, rules_batch((Rule.TAKER_FEE, 501))),
     "limit": (limits_batch(BUYER, (Limit.BLOCKED, 1)), limits_batch(BUYER, (Limit.BLOCKED, 1), instrument=9)),
-    "closing time": (CONTRACT, rules_batch((Rule.CLOSES_AT, 2 * NOW)), rules_batch((Rule.CLOSES_AT, 2 * NOW), instrument=2)),
+    "closing time": (
+        CONTRACT,
+        rules_batch((Rule.CLOSES_AT, 2 * NOW)),
+        rules_batch((Rule.CLOSES_AT, 2 * NOW), instrument=2),
+    ),
     "phase after the close": (rules_batch((Rule.CLOSES_AT, 1)), rules_batch((Rule.PHASE, Phase.CONTINUOUS))),
     "grant": (grant(1), grant(3, 5)),
     "asset": (pack_asset("EUR", 2), pack_asset("EUR", 4)),
-    "assets of a market": (pack_naming(AssetNaming(1, ACME, USD, OTHER, 500)), pack_naming(AssetNaming(1, USD, ACME, FEES, 500))),
+    "assets of a market": (
+        pack_naming(AssetNaming(1, ACME, USD, OTHER, 500)),
+        pack_naming(AssetNaming(1, USD, ACME, FEES, 500)),
+    ),
     "deposit": (pack_funding([deposit(OTHER, USD, 1, 1)]),) * 2,
     "transfer": (pack_funding([transfer(BUYER, OTHER, USD, 6000)]),) * 2,
     "withdrawal": (pack_funding([reserve(BUYER, USD, 1, 1), post(1)]), pack_funding([void(1)])),
@@ -69,7 +83,7 @@ CASES = {
     "redemption without funds": (redemption(1000),),
     "repeated redemption": (redemption(1),) * 2,
     "calendar": (pack_change(CalendarAction.ASSIGN, "", [1]), pack_change(CalendarAction.ASSIGN, "none", [1])),
-}  # fmt: skip
+}
 #: Those of traders, gateways and leaders; a bust, which has its own test; and a repair of time, which is never refused.
 OTHER_KINDS = {"ORDERS", "TEXT_ORDERS", "SESSIONS", "SESSION_ORDERS", "TRADERS", "PAYOUT", "BUST", "TIME"}
 

@@ -99,7 +99,7 @@ def test_the_books_accept_whatever_rule_a_listing_accepts(venue):
     accepted = set()
     for rule, value in product(range(max(Rule) + 2), (-501, -1, 0, 1, 2, 3, 20, 501, 2**62)):
         number, _ = unpack_listed(venue.execute(listing(f"S{rule}/{value}", rules=[(rule, value)])))
-        assert venue.told == []
+        assert [each.reason for each in venue.told] == ([] if number else [Reason.INVALID_RULE])
         if number:
             accepted.add(rule)
     assert accepted == {field.number for field in InstrumentRules.DESCRIPTOR.fields if field.name != "maker_rebate"}

@@ -76,6 +76,7 @@ async def open_a_market(operator, relay):
     await has(operator, "#nodes tr", "MiB")
     relay.lose_an_answer()
     await operator.keyboard.press("Enter")
+    await click(operator, "Deposit anyway")
     await has(operator, "#notice", "nothing moves: deposited 1000 USDT in account 7")
     assert relay.has_seen_one_request_repeated()
     await has(operator, "#accounts tr", "1,000.00 USDT")

@@ -6,10 +6,10 @@ from contextlib import asynccontextmanager
 
 import pytest
 from page_browser import chromium, click, flaws_at_both_widths, has, log_in, open_browser, send
-from running_gateway import KEYS, running_market
+from running_gateway import ENVIRONMENT, KEYS, running_market
 
-from command_line import run_here
 from matchengine import BUY, SELL
+from matchengine.cluster.processes import PROGRAM
 from matchengine.gateways.web.desk.names import read_names
 from matchengine.gateways.web.server.keys import read_keys
 from matchengine.testing import Venue
@@ -66,6 +66,15 @@ def keys_of(venue, account):
     return [key for key in read_keys(venue.directory / KEYS) if key.account == account]
 
 
+async def command(venue, *words):
+    """The output of a command, which succeeds."""
+    words = *PROGRAM, *words, "--addresses", venue.address
+    process = await asyncio.create_subprocess_exec(*words, env=ENVIRONMENT, stdout=asyncio.subprocess.PIPE)
+    output, _ = await process.communicate()
+    assert process.returncode == 0
+    return output.decode()
+
+
 @asynccontextmanager
 async def lost_answers(page, path, *, is_delivered=True):
     """No request to the path has an answer.  The page is reloaded when it has begun to ask again."""
@@ -96,7 +105,7 @@ async def test_who_did_what_marks_a_refused_asset_listing_and_redemption(page, v
         await page.keyboard.press("Escape")
         await has(page, "#actions tr", re.compile(rf"{words}.*\(no effect\)$"))
     await has(page, "#actions tr", re.compile("add asset EUR with 2 decimals$"))
-    assert "with 4 decimals (no effect)" in run_here("actions", "--addresses", venue.address).out
+    assert "with 4 decimals (no effect)" in await command(venue, "actions")
 
 
 async def test_a_bust_says_that_it_cancels_orders_and_the_trade_keeps_its_time(page, venue):
@@ -183,7 +192,7 @@ async def test_a_key_is_made_once_after_a_reload_and_only_the_button_hides_its_s
     _, made = keys_of(venue, 2)
     for key in "Escape", "Escape", "Escape", "Enter", "Tab":
         await page.keyboard.press(key)
-    assert await page.evaluate("getSelection().toString()") == made.secret
+    assert await page.evaluate("getSelection().toString().trim()") == made.secret
     await click(page, "I have copied them")
     await page.locator("#secret").wait_for(state="hidden")
 
@@ -199,9 +208,7 @@ async def test_a_seat_with_a_name_of_one_word_is_taken(page, venue):
         await page.keyboard.press("Escape")
 
     (venue.directory.parent / "roster.csv").write_text(f"{ROSTER}New Student\ntom\n")
-    options = "--addresses", venue.address, "--keys", venue.directory / KEYS
-    applied = await asyncio.to_thread(run_here, "apply", venue.directory.parent / "venue.toml", *options)
-    assert applied.code == 0, applied.err
+    await command(venue, "apply", venue.directory.parent / "venue.toml", "--yes", "--keys", venue.directory / KEYS)
     names = read_names(venue.directory / KEYS)
     assert names[3] == "tom"
     assert "New Student" in names.values()
@@ -231,7 +238,7 @@ async def test_the_cluster_tells_of_nodes_that_are_gone_and_of_no_leader(open_ta
         page = await open_tab(f"http://{gateway.address}/")
         await page.locator("#nodes tr", has_text="✓").nth(2).wait_for()
         for node in cluster.nodes[:2]:
-            await node.kill()
+            node.kill()
         gone = page.locator("#nodes tr", has_text="does not answer")
         await gone.nth(1).wait_for()
         assert "✓" not in "".join(await gone.all_text_contents())

@@ -5,7 +5,7 @@ import csv
 import pytest
 
 from matchengine import BUY, SELL, InputError, RefusedError
-from matchengine.gateways.web.server.keys import read_keys
+from matchengine.gateways.web.server.keys import issue_key, read_keys
 from matchengine.testing import Venue
 from matchengine.up.venue_file.roster import read_roster
 
@@ -104,6 +104,13 @@ def test_an_account_that_somebody_has_used_goes_only_to_the_name_that_asks_for_i
             venue.client(name).new_order("X", BUY, "1", "1", cl_ord_id=1)
     found = handed_out(tmp_path, "name,account\nAnn,\nBob,2\n")
     assert (found["Ann"][0], found["Bob"][0]) == (3, 2)
+
+
+@pytest.mark.ci
+def test_an_account_with_the_key_of_another_trader_is_not_given_away(tmp_path):
+    handed_out(tmp_path, "name\nAnn\n")
+    issue_key(tmp_path / "data/web-keys.json", 2, "tom")
+    assert handed_out(tmp_path, "name\nAnn\nBob\n")["Bob"][0] == 3
 
 
 @pytest.mark.ci

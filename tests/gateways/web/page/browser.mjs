@@ -94,7 +94,11 @@ export async function answer(path, body, status = 200) {
   return found.length;
 }
 
-const storage = () => ({ getItem: () => null, setItem() {}, removeItem() {} });
+const storage = (items = new Map()) => ({
+  getItem: (name) => items.get(name) ?? null,
+  setItem: (name, value) => items.set(name, String(value)),
+  removeItem: (name) => items.delete(name),
+});
 Object.assign(globalThis, {
   document: Object.assign(new Element(), {
     getElementById: byId,

@@ -269,22 +269,22 @@ test("an event that comes during a read is not lost", async (context) => {
   assert.deepEqual(shown, [2]);
 });
 
-test("a deposit keeps its number until it has an answer", async (context) => {
+test("a deposit keeps its number until it has an answer of its own, also in a new page", async (context) => {
   clockOf(context);
-  const outcomes = [null, null, { text: "done" }, new RequestError({ msg: "refused" }, 400), { text: "done" }];
+  const [limit, refusal] = [429, 400].map((status) => new RequestError({ msg: "refused" }, status));
+  const outcomes = [null, limit, { text: "done" }, refusal, { text: "done" }];
   const numbers = [];
   const gateway = {
+    key: "key",
     read: async () => ({ nextDeposit: numbers.length + 1, accounts: [], assets: [], actions: [] }),
     async change(_method, _path, { number }) {
-      const outcome = outcomes[numbers.push(number) - 1];
+      const outcome = outcomes[numbers.push(Number(number)) - 1];
       if (outcome instanceof Error) throw outcome;
       return outcome;
     },
   };
-  new Operator(gateway, { soon() {} });
   for (const _ of outcomes) {
-    submit("new-deposit");
-    await turns();
+    await new Operator(gateway, { soon() {} }).moveFunds("deposit", { account: "7", amount: "5" }).catch(() => {});
   }
   assert.deepEqual(numbers, [1, 1, 1, 4, 5]);
 });

@@ -201,8 +201,9 @@ export class Operator {
   // --- changes -----------------------------------------------------------------------------
 
   async change(path, values, tell) {
-    const answer = await this.signer.change("POST", `/operator/${path}`, values, () => tell(REPEATING));
-    for (const poll of this.polls) poll.soon();
+    const sending = this.signer.change("POST", `/operator/${path}`, values, () => tell(REPEATING));
+    // The record of actions has refusals too.
+    const answer = await sending.finally(() => this.polls.forEach((poll) => poll.soon()));
     if (!answer) throw new UnknownOutcome("Send it again as it is: it takes effect once at most.");
     return answer;
   }
