@@ -17,7 +17,7 @@ from matchengine.exchange.codec import (
 )
 from matchengine.exchange.full_reports import WAITS, Liquidity, unpack_full_reports
 from matchengine.exchange.layout import KIND_ORDERS
-from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL, RECORDED_ORDERS
+from matchengine.exchange.levels import KERNEL_LEVEL, NEWEST_LEVEL, RECORDED_ORDERS, RECORDED_REFUSALS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, ExecType, OrdStatus, Reason, Side
 
@@ -44,7 +44,8 @@ class Model:
             pass
         if execution.reports[0][1] != KIND_ORDERS:
             _, reason = unpack_listed(execution.reports[0])
-            assert ([full.reason for full in fulls], moved) == ([reason] if reason else [], [])
+            is_recorded = reason and engine.level >= RECORDED_REFUSALS
+            assert ([full.reason for full in fulls], moved) == ([reason] if is_recorded else [], [])
             self.seen["new sizes"] += len(engine.instruments) > len(books) and any(before.values())
             return
         notices = b"".join(engine.take_notices())
