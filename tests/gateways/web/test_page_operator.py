@@ -233,6 +233,16 @@ async def test_an_operator_ends_an_auction_after_seeing_its_price(page, venue):
     await has(page, "#markets tr", "CALLACME / EURTrading0.0119.00")
 
 
+async def test_a_page_of_accounts_is_turned_with_the_keyboard_and_begins_in_sight(page):
+    await page.set_viewport_size({"width": 360, "height": 740})
+    await page.locator("#next-accounts").focus()
+    for name, focused in ("student12", "previous"), ("Zoë Müller", "next"):
+        await page.keyboard.press("Enter")
+        await has(page, "#accounts", name)
+        await page.locator(f"#{focused}-accounts:focus").wait_for()
+    assert (await page.locator("#accounts").bounding_box())["y"] >= 0
+
+
 async def test_the_cluster_tells_of_nodes_that_are_gone_and_of_no_leader(open_tab, tmp_path):
     async with running_market(tmp_path) as (cluster, gateway):
         page = await open_tab(f"http://{gateway.address}/")

@@ -7,6 +7,7 @@ import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Source } from "./freshness.js";
 import { Intention } from "./intentions.js";
 import { phaseInWords } from "./market.js";
+import { PageButtons } from "./pages.js";
 import { Poll } from "./poll.js";
 import { ask, showSecret } from "./questions.js";
 import { Table } from "./table.js";
@@ -91,13 +92,14 @@ export class Operator {
     const accounts = new Poll(() => this.readAccounts(), ACCOUNTS_MS, new Source("accounts-panel"));
     this.trades = new Trades(signer, this.dialogs.bust);
     this.polls = [listing, accounts, this.trades.poll, new Actions(signer).poll];
-    for (const [id, turn] of [["next", () => this.pages.push(this.next)], ["previous", () => this.pages.pop()]]) {
-      byId(`${id}-accounts`).onclick = () => {
-        turn();
-        byId("next-accounts").disabled = byId("previous-accounts").disabled = true;
-        accounts.soon();
-      };
-    }
+    const turnTo = (pages) => {
+      this.pages = pages;
+      accounts.soon();
+    };
+    this.pageButtons = new PageButtons({
+      "previous-accounts": () => turnTo(this.pages.slice(0, -1)),
+      "next-accounts": () => turnTo([...this.pages, this.next]),
+    });
   }
 
   makeDialogs() {
@@ -181,8 +183,7 @@ export class Operator {
     this.accounts.show(accounts);
     this.assets = assets;
     this.next = nextAccount;
-    byId("next-accounts").disabled = nextAccount === null;
-    byId("previous-accounts").disabled = this.pages.length === 1;
+    this.pageButtons.allow(this.pages.length > 1, nextAccount !== null);
     const { deposit, withdraw, instrument, redeem } = this.dialogs;
     const { base, quote } = instrument.fields;
     const { asset, currency } = redeem.fields;

@@ -4,6 +4,7 @@ import { NOT_KEPT, noneKept } from "./api.js";
 import { byId, element, setOptions, timeOf } from "./dom.js";
 import { grouped } from "./figures.js";
 import { Source } from "./freshness.js";
+import { PageButtons } from "./pages.js";
 import { Poll } from "./poll.js";
 import { isContract } from "./products.js";
 import { Table } from "./table.js";
@@ -43,6 +44,10 @@ export class Trades {
     this.signer = signer;
     /** For each page behind the newest, up to the one that is shown: the trade before which it ends. */
     this.pages = [];
+    this.pageButtons = new PageButtons({
+      "newer-trades": () => this.turnTo(this.pages.slice(0, -1)),
+      "older-trades": () => this.turnTo([...this.pages, this.table.items.at(-1).id]),
+    });
     this.table = new Table("all-trades", TRADE, {
       key: ({ id }) => id,
       name: ({ id }) => `trade ${id}`,
@@ -57,8 +62,6 @@ export class Trades {
     });
     this.poll = new Poll(() => this.read(), EVERY_MS, new Source("busts-panel"));
     byId("trades-symbol").onchange = byId("trades-account").oninput = () => this.turnTo([]);
-    byId("older-trades").onclick = () => this.turnTo([...this.pages, this.table.items.at(-1).id]);
-    byId("newer-trades").onclick = () => this.turnTo(this.pages.slice(0, -1));
   }
 
   /** Let the operator choose among these rows of `/markets`. */
@@ -88,13 +91,13 @@ export class Trades {
   }
 
   tell(why) {
-    this.show(Object.assign([], { why }), false);
+    this.table.show(Object.assign([], { why }));
+    this.pageButtons.allow(false, false);
   }
 
   show(trades, hasOlder) {
     this.table.show(trades);
-    byId("older-trades").disabled = !hasOlder;
-    byId("newer-trades").disabled = !this.pages.length;
+    this.pageButtons.allow(this.pages.length > 0, hasOlder);
   }
 
   async read() {
