@@ -9,7 +9,7 @@ import pytest
 from page_browser import DESK, FLAWS, chromium, click, has, log_in, open_browser, send
 
 from matchengine import BUY, SELL
-from matchengine.gateways.web.desk.names import put_name
+from matchengine.gateways.web.desk.names import editing_names
 from matchengine.testing import Venue
 from missing import require_packages
 
@@ -114,8 +114,9 @@ async def test_a_spot_position_is_what_the_balance_has_gained_and_shows_its_fees
 
 
 async def test_a_projector_shows_thirty_whole_names_and_unused_seats_last(venue, visit):
-    for account, name in enumerate(NAMES, 11):
-        put_name(venue.directory / "web-keys.json", account, name)
+    with editing_names(venue.directory / "web-keys.json") as names:
+        for account, name in enumerate(NAMES, 11):
+            names.put(account, name)
     for account in range(14, 41):
         trade(venue, "BTCUSDT", account, BUY, "1", str(60_000 + 1000 * (account - 27)))
     page = await visit("page/ranking.html")

@@ -112,10 +112,7 @@ async def test_a_bust_says_that_it_cancels_orders_and_the_trade_keeps_its_time(p
     venue.client(4).new_order("ACME", SELL, "5", "10", cl_ord_id=1)
     venue.client(5).new_order("ACME", BUY, "5", "10", cl_ord_id=1)
     venue.client(5).new_order("ACME", SELL, "15", "20", cl_ord_id=2)
-    await has(page, "#accounts tr", re.compile("^0Fees"))
-    offers = await page.locator("#accounts tr[data-key='0'] button").all_text_contents()
-    assert offers == ["Trades", "Fund", "Take back"]
-
+    await page.reload()
     await page.locator("#all-trades button", has_text="Bust").first.click()
     await has(page, "dialog[open]", re.compile(r"open orders lock what a side has to return, they are\s+cancelled"))
     await click(page.locator("dialog[open]"), "Bust")
@@ -212,6 +209,14 @@ async def test_a_seat_with_a_name_of_one_word_is_taken(page, venue):
     names = read_names(venue.directory / KEYS)
     assert names[3] == "tom"
     assert "New Student" in names.values()
+
+
+async def test_the_fee_account_is_named_and_offers_neither_a_key_nor_a_block(page, venue):
+    venue.client(12).deposit(0, "EUR", "1")
+    await page.reload()
+    await has(page, "#accounts tr", re.compile("^0Fees"))
+    offers = await page.locator("#accounts tr[data-key='0'] button").all_text_contents()
+    assert offers == ["Trades", "Fund", "Take back"]
 
 
 async def test_a_market_is_listed_with_a_rebate(page, venue):
