@@ -13,7 +13,7 @@ import tempfile
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from page_browser import chromium, has, log_in, open_browser
+from page_browser import chromium, click, has, log_in, open_browser
 from running_gateway import ENVIRONMENT
 
 from matchengine.up.venue_file.reading import EXAMPLES
@@ -52,7 +52,7 @@ async def trade(page):
         await page.keyboard.type(quantity)
         await page.click(level)
         await page.click("#send")
-        await has(page, "#order-form [name=answer]", "Order")
+        await has(page, "#order-form [name=answer]", quantity)
 
 
 async def main():
@@ -66,6 +66,7 @@ async def main():
         await trade(page)
         await has(page, "#positions tbody", "BTCUSDT")
         await has(page, "#orders tbody", "0.025")
+        await click(page, "Dismiss")
         await page.screenshot(path=PICTURE, full_page=True)
 
 

@@ -349,3 +349,15 @@ async def test_the_form_offers_what_an_auction_accepts(trading, venue, admin):
         admin.assign_calendar("evening", ["ETHUSDT"])
         await page.locator("#symbol").select_option("ETHUSDT")
         await page.locator("option", has_text="At the close").wait_for(state="attached")
+
+
+async def test_the_keyboard_stays_in_a_list_whose_row_has_gone(trading, venue, bot):
+    async with trading(PAIR) as page:
+        bid(bot, "49000")
+        newer = bid(bot, "49001")
+        await has(page, "#orders tr", "49,001")
+        await has(page, "#orders tr", "49,000")
+        await page.get_by_role("button", name=f"Cancel order {newer}").press("Enter")
+        await page.locator("#orders tr", has_text="49,001").wait_for(state="detached")
+        await page.keyboard.press("Tab")
+        assert "49,000" in await page.evaluate("document.activeElement.closest('#orders tr')?.textContent ?? ''")
