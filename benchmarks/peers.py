@@ -26,9 +26,9 @@ class PeerRatio:
     theirs: Cell | None
 
 
-def _order_book(call: str, *, words: str = "") -> PeerRatio:
+def _order_book(call: str) -> PeerRatio:
     return PeerRatio(
-        load=f"`OrderBook`, {words or call}",
+        load=f"`OrderBook`, {call}",
         peer="nanobook (Rust)",
         part="order_book",
         ours=Cell(f"{call}, µs", RATIO),
@@ -66,26 +66,16 @@ def _service(workers: str) -> PeerRatio:
     )
 
 
-#: Of the measured order books, or several settings of a peer, each row names the fastest for its load.
+#: Our main wins and our worst losses.  Of the measured order books, or several settings of a peer, each row
+#: names the fastest for its load.
 PEER_RATIOS = (
-    _order_book("an order"),
-    _order_book("an order with varied values"),
-    _order_book("a cancel"),
-    _order_book("a message of the mix", words="a mixed order flow"),
     _order_book("a row of a replay"),
-    PeerRatio(
-        load="the engine alone, in batches",
-        peer="exchange-core (Java), in one thread",
-        part="exchange_core",
-        ours=Cell("matchengine", "messages/s"),
-        theirs=Cell("exchange-core, in one thread", "messages/s"),
-    ),
-    _orders("1 client"),
+    _order_book("an order"),
+    _order_book("a cancel"),
+    _order_book("an order's status"),
     _orders("64 clients"),
-    _store("1 caller", "etcd", row="etcd"),
     _store("64 callers", "etcd", row="etcd"),
+    _store("1 caller", "etcd", row="etcd"),
     _store("1 caller", "PySyncObj, which does not sync", row="PySyncObj, no batches"),
-    _store("64 callers", "PySyncObj, which does not sync", row="PySyncObj, batches"),
-    _service("1 worker"),
     _service("256 workers"),
 )

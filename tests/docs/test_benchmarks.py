@@ -582,11 +582,11 @@ def test_a_ratio_to_a_peer_is_below_1_where_we_are_slower(changed, tmp_path):
     times["a cancel, µs"] = rounds((4, 1), (8, 2), (3, 3))
     rates = [{"orders/s": ours, "etcd, puts/s": 2000} for ours in (900, 1500, 4000)]
     order_book = pages.table(times)
-    pages.rewrite(tmp_path, {"order_book": order_book, "etcd": pages.table({"1 client": rates, "64 clients": rates})})
+    pages.rewrite(tmp_path, {"order_book": order_book, "etcd": pages.table({"64 clients": rates})})
     ratios = changed()["peers"]
     assert "an order | nanobook (Rust) | 2.0 |" in ratios
     assert "a cancel | nanobook (Rust) | 0.25 |" in ratios
-    assert "1 client | etcd's puts | 0.75 |" in ratios
+    assert "64 clients | etcd's puts | 0.75 |" in ratios
 
 
 def test_the_readme_has_the_figures_of_the_page_for_both_backends():

@@ -86,9 +86,7 @@ def test_the_installation_of_the_readme_runs_the_demonstration_and_the_examples(
         assert output_of(program, project / ".venv/bin/python", project) == program.output
 
     (project / "test_bot.py").write_text(tests.text)
-    assert " 2 passed in " in printed(in_project, f"source .venv/bin/activate\n{install_for_bots.text}pytest")
-    # The README's backtest needs this package too.
-    printed(in_project, ".venv/bin/python -c 'import time_machine'")
+    assert " 1 passed in " in printed(in_project, f"source .venv/bin/activate\n{install_for_bots.text}pytest")
 
 
 def test_an_installation_from_git_starts_an_exchange_at_which_the_bot_buys(reader, tmp_path):

@@ -1,4 +1,4 @@
-"""The README's backtest, with a new ccxt bot and generated candles, in a network that has only loopback."""
+"""The defaults of docs/guides/real-history.md, with a new ccxt bot, in a network that has only loopback."""
 
 import os
 import subprocess
@@ -7,13 +7,13 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from tests.docs.page_blocks import run_by
 
 from missing import require_packages
 
 #: 2024-03-01.
 FIRST_MS = 1_709_251_200_000
 HOUR_MS = 3_600_000
+COMMAND = "matchengine backtest BTCUSDT-1m-2024-03.zip --until 2024-03-07 -- python bot.py"
 BOT = """
 import time
 import ccxt
@@ -36,10 +36,9 @@ def write_candles(path):
 @pytest.mark.usefixtures("namespaces")
 def test_the_command_writes_the_report_of_one_day(tmp_path):
     require_packages("ccxt", "time_machine")
-    (command,) = run_by(__file__, "README.md")
     write_candles(tmp_path / "BTCUSDT-1m-2024-03.zip")
     (tmp_path / "bot.py").write_text(BOT)
-    script = f"ip link set lo up && {command.text}"
+    script = f"ip link set lo up && {COMMAND}"
     variables = {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
 
     subprocess.run(["unshare", "--net", "sh", "-c", script], cwd=tmp_path, env=variables, timeout=120, check=True)
