@@ -1,6 +1,6 @@
 """The situations in which asking the other voters does not protect a wiped server, so that the simulator avoids them.
 
-``docs/internals/simulator.md`` lists them.
+``docs/internals/adr/0024-an-empty-node-asks-first.md`` lists the cases that remain unsafe.
 """
 
 from collections.abc import Collection
