@@ -14,11 +14,14 @@ import time
 import psutil
 
 from benchmarks.order_book_loops import AMEND, BOOKS, BUY, CANCEL, IOC, LEVELS, NEW, SELL
+from benchmarks.used_memory import used_memory
 
 _MIDDLE_TICKS = 10_000
 #: In the mix, cancels and amendments choose among about so many orders.
 _RECENT_ORDERS = 20
 _PASSES = 3
+#: For each unit of SIZE.  This is about four times what the largest book takes, because growing arrays leave gaps.
+_USED_BYTES = 256
 
 
 def crossing_orders(count):
@@ -98,11 +101,12 @@ def resident_bytes():
 
 def calls(kind, size):
     """The best of a few passes, because each is so short that one slow moment of the computer can double it."""
-    # The replays load NumPy.  They come last, so that the single calls are timed as in a program without it.
-    for one_pass in (_single_calls, _replays, _first_book):
-        passes = [dict(one_pass(kind, size)) for _ in range(_PASSES)]
-        for row in passes[0]:
-            yield row, min(rows[row] for rows in passes)
+    with used_memory(size * _USED_BYTES):
+        # The replays load NumPy.  They come last, so that the single calls are timed as in a program without it.
+        for one_pass in (_single_calls, _replays, _first_book):
+            passes = [dict(one_pass(kind, size)) for _ in range(_PASSES)]
+            for row in passes[0]:
+                yield row, min(rows[row] for rows in passes)
 
 
 def _single_calls(kind, size):
@@ -157,14 +161,22 @@ def _first_book(kind, _size):
     yield "the import and the first book, ms", (spent_s * 1e3, None)
 
 
+def calls_in_large_book(kind, size):
+    with used_memory(size * _USED_BYTES):
+        resting = converted(kind, resting_orders(size // 4, 1000))
+        book = kind()
+        book.trade(resting)
+        orders = converted(kind, crossing_orders(size // 50))
+        yield f"an order in a book of {len(resting):,}, µs", timed(len(orders), book.trade, orders)
+
+
 def large_book(kind, size):
+    """In fresh memory, because the process would not grow in used memory."""
     resting = converted(kind, resting_orders(size // 4, 1000))
     book = kind()
     before = resident_bytes()
     book.trade(resting)
     grown = resident_bytes() - before
-    orders = converted(kind, crossing_orders(size // 50))
-    yield f"an order in a book of {len(resting):,}, µs", timed(len(orders), book.trade, orders)
     yield f"a book of {len(resting):,} orders, MB", (grown / 1e6, book.depth(1))
 
 
@@ -181,5 +193,5 @@ def small_books(kind, size):
 
 if __name__ == "__main__":
     name, measure, size = sys.argv[1:]
-    measures = {"calls": calls, "large": large_book, "small": small_books}
+    measures = {"calls": calls, "deep": calls_in_large_book, "large": large_book, "small": small_books}
     print(json.dumps(dict(measures[measure](BOOKS[name], int(size)))))

@@ -22,7 +22,7 @@ async def beside_peers(plan: Plan) -> Rows:
         if name not in peers:
             yield name, "needs its package, which make bench installs where it has a wheel"
     results = {name: {} for name in (*_OUR_BOOKS, *peers)}
-    for measure in ("calls", "large", "small"):
+    for measure in ("calls", "deep", "large", "small"):
         for name in plan.in_turn(tuple(results)):
             results[name] |= await fed([*_PASS, name, measure, str(plan.resting_orders)], [])
     for row in results[OURS]:
