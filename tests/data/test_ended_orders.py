@@ -96,6 +96,7 @@ def test_a_clear_in_another_table_cancels_its_accounts_orders():
 
 
 def test_a_clear_keeps_the_ids_of_a_data_frame_exact(read):
+    pytest.importorskip("pandas")
     table = read(*MONDAY, "F A 20.5 1 2, C A 20.5 1 2")
     assert table.to_pandas()["cl_ord_id"].tolist() == table["cl_ord_id"].to_pylist()
 
