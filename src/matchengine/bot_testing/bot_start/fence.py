@@ -1,6 +1,8 @@
 """The fence: Linux keeps a bot on this computer, together with its compiled code and its children.
 
-The guard sees only what goes through Python's sockets.  The fence sees the system calls, whoever makes them.
+The guard sees only what goes through Python's sockets.  The fence sees the system calls, whoever makes them.  It checks
+each ``connect``, ``sendto``, ``sendmsg`` and ``sendmmsg`` of the bot and its descendants, and all four fail once the
+command has ended.  It does not name a blocked ``connect`` of a UDP socket, because name lookups make those.
 """
 
 import errno

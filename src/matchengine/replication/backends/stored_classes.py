@@ -7,6 +7,18 @@ never were a command.
 Rules of this file.  A version is recorded before it stores anything, and only after the stored data has been read with
 it, so a program that is refused leaves no trace.  The same holds for one that the other members refuse: until they have
 confirmed a version, it keeps no other from starting.
+
+A node that has stored neither a command nor a snapshot always starts.  Any other node starts:
+
+- never, if a value in a command would get another type or meaning, or if a start value has changed;
+- only without a snapshot, if a value in the state would get another type or meaning, if a start value has another
+  class, or if a ``defaultdict`` in a start value makes other values;
+- with incompatible state classes, if it has no snapshot or can read the snapshot completely;
+- with incompatible command classes, if it can read all commands in its log completely, including those that the
+  snapshot covers; below library level 6, only with classes that have run here before;
+- without the file, if it can read the snapshot completely.
+
+In the log, an empty command stands for one that the leader has refused, and every version answers it as malformed.
 """
 
 import logging

@@ -2,6 +2,9 @@
 
 The classes of this file are the format of ``classes.json`` (docs/specifications/files.md).  Names of Python classes are
 only for messages.
+
+Files of old releases lack some keys: ``members`` and ``drops_bits`` in 0.4.0, and ``python`` up to 0.5.0.  That key
+tells apart types with the same JSON, so a type that was recorded without it fits each of those.
 """
 
 from collections.abc import Iterable, Iterator
