@@ -199,6 +199,10 @@ A report names a reason when a command was rejected, or when an order ended with
 name, and [packed reports](docs/specifications/layout.md#report-88-bytes) the number. The numbers never change. The
 exchange runs its checks [in a fixed order](docs/specifications/layout.md#reasons), and reports the first that fails.
 
+The outcome of a deposit, transfer or withdrawal can also name `INVALID_INSTRUCTION`: an argument
+[does not fit its field](docs/reference/money.md#invalid-instructions). That reason has no number, because a packed
+request cannot have such a fault.
+
 """
 
 
