@@ -8,12 +8,12 @@ require (
 	github.com/Jille/raft-grpc-transport v1.6.1
 	github.com/Jille/raftadmin v1.2.1
 	github.com/hashicorp/go-hclog v1.6.3
-	// v1.8.0 requires go-metrics v0.7.0, which lacks a package that raft-wal v0.4.2 imports.
+	// v1.8.0 is not approved for the module proxy with which this project is built.
 	github.com/hashicorp/raft v1.7.3
 	// Not /v2: the word tracker imports the same path with each old Raft in versions/.
 	github.com/hashicorp/raft-boltdb v0.0.0-20230125174641-2a8082862702
-	// v0.5.0 is tagged, but the module proxy with which this project is built does not serve it.
-	github.com/hashicorp/raft-wal v0.4.2
+	// That proxy serves no later one.  wal_log.go makes up for its faults.
+	github.com/hashicorp/raft-wal v0.4.0
 	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 )
@@ -48,3 +48,5 @@ require (
 )
 
 tool github.com/Jille/raftadmin/cmd/raftadmin
+
+replace github.com/Jille/grpc-multi-resolver => ./multiresolver

@@ -51,7 +51,7 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	log, files, err := openSegments(path)
+	log, err := openSegments(path)
 	if err != nil {
 		return nil, fmt.Errorf("log store in %s: %w", path, err)
 	}
@@ -70,7 +70,7 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err := stable.loadDebt(); err != nil {
 		return nil, fmt.Errorf("stable store in %s: %w", path, err)
 	}
-	return &stores{cache, stable, snapshots, log, files}, nil
+	return &stores{cache, stable, snapshots, log, log.segments.files}, nil
 }
 
 // openNode starts Raft on these stores.

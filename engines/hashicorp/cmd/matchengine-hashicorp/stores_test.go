@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
 )
 
 // brokenLog fails at everything that it is asked for.
@@ -71,7 +70,7 @@ func (c *crashing) SetUint64(key []byte, value uint64) error {
 
 func TestAVoteIsOneRecord(t *testing.T) {
 	for writes := range 4 {
-		disk, err := wal.Open(t.TempDir())
+		disk, err := openSegments(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +96,7 @@ func TestAVoteIsOneRecord(t *testing.T) {
 }
 
 func TestTheTermOfADebtIsWrittenOnce(t *testing.T) {
-	disk, err := wal.Open(t.TempDir())
+	disk, err := openSegments(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +116,7 @@ func TestTheTermOfADebtIsWrittenOnce(t *testing.T) {
 }
 
 func TestAVoteInPartsCountsUntilTheFirstRecord(t *testing.T) {
-	disk, err := wal.Open(t.TempDir())
+	disk, err := openSegments(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +139,7 @@ func TestAVoteInPartsCountsUntilTheFirstRecord(t *testing.T) {
 }
 
 func TestAVoteThatCannotBeWrittenStopsTheNode(t *testing.T) {
-	disk, err := wal.Open(t.TempDir())
+	disk, err := openSegments(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,26 +9,10 @@ import (
 	"strings"
 	"sync"
 
-	wal "github.com/hashicorp/raft-wal"
-	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 )
 
 var segmentName = regexp.MustCompile(`^[0-9]{20}-[0-9a-f]{16}\.wal$`)
-
-// openSegments opens the log whose segments are in a directory.
-func openSegments(directory string) (*wal.WAL, *walFiles, error) {
-	files := &walFiles{disk: walfs.New(), meta: &metaFile{path: filepath.Join(directory, metadb.FileName)}}
-	filer := segment.NewFiler(directory, files)
-	log, err := wal.Open(directory,
-		wal.WithSegmentSize(segmentBytes), wal.WithSegmentFiler(filer), wal.WithMetaStore(files.meta))
-	if err != nil {
-		return nil, nil, errors.Join(err, files.meta.Close())
-	}
-	return log, files, nil
-}
 
 // walFiles is the file system of raft-wal, and knows the files that make up the log: raft-wal holds them all open.
 type walFiles struct {

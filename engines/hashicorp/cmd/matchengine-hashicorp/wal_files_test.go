@@ -11,7 +11,7 @@ import (
 
 func TestForeignFilesBesideTheSegmentsAreLeftAlone(t *testing.T) {
 	directory := t.TempDir()
-	log, _, err := openSegments(directory)
+	log, err := openSegments(directory)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestForeignFilesBesideTheSegmentsAreLeftAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if log, _, err = openSegments(directory); err != nil {
+	if log, err = openSegments(directory); err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()

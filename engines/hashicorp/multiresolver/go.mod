@@ -1,0 +1,3 @@
+module github.com/Jille/grpc-multi-resolver
+
+go 1.22
