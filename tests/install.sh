@@ -195,7 +195,6 @@ install() {
             ;;
         kubernetes)
             from_conda_forge kubernetes kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
-            PYTHONPATH=tests/support .venv/bin/python tests/integration/kubernetes/control_plane.py
             ;;
         compose) from_conda_forge compose docker-compose ;;
         freqtrade | nautilus) install_bot "$1" .venv/bin/python ;;

@@ -1,4 +1,4 @@
-"""Our nodes, on either backend, beside each version of HashiCorp Raft that raft-grpc-example has pinned over time."""
+"""Our nodes, on either backend, beside each version of HashiCorp Raft that raft-grpc-example has pinned, and v1.6.0."""
 
 import itertools
 import signal
@@ -11,7 +11,9 @@ from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
-OLD = ("go-1.1.2", "go-1.3.1", "go-1.3.11", "go-1.5.0", "go-1.7.0")
+#: The module proxy with which this project is built serves only v1.6.0 of these, so CI has that one, with a transport
+#: that is nearly as old as that of v1.1.2.
+OLD = ("go-1.1.2", "go-1.3.1", "go-1.3.11", "go-1.5.0", "go-1.6.0", "go-1.7.0")
 
 
 def each_pair(*in_ci):
@@ -20,7 +22,7 @@ def each_pair(*in_ci):
     return pytest.mark.parametrize(("old", "ours"), [*in_ci, *nightly(others)])
 
 
-@each_pair(("go-1.1.2", "py"), ("go-1.1.2", "py-hashicorp"))
+@each_pair(("go-1.6.0", "py"), ("go-1.6.0", "py-hashicorp"))
 def test_ours_is_elected_with_the_vote_of_an_old_version(cluster, old, ours):
     cluster.found([old, ours, old])
     scenes.only_one_can_be_elected(cluster, cluster.of_kind(ours)[0])
@@ -59,7 +61,7 @@ def test_one_of_an_old_version_and_two_of_ours(cluster, old, ours, raftadmins_of
     cluster.check_logs()
 
 
-@each_pair(("go-1.7.0", "py"))
+@each_pair(("go-1.6.0", "py"))
 def test_a_running_go_cluster_moves_to_ours_and_back(cluster, old, ours):
     """The Go cluster has compacted its log, so our nodes begin with its snapshot."""
     cluster.found([old] * 3)

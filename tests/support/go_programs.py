@@ -11,6 +11,7 @@ BUILT = ROOT / "build" / "engine"
 #: The FIX client has a module of its own, so that the engine does not depend on its library.
 FIX_MODULE = ROOT / "tests" / "interop" / "quickfixgo"
 BOT_MODULE = ROOT / "tests" / "bots" / "gobinance"
+MONITORING_MODULE = ROOT / "tests" / "integration" / "kubernetes" / "monitoring"
 
 
 class GoPrograms(UserDict[str, Path]):
@@ -18,7 +19,8 @@ class GoPrograms(UserDict[str, Path]):
 
     ``go`` has all of them.  ``go-1.5.0`` has the word tracker and what reads its log, built against that version of
     HashiCorp Raft.  ``raftadmin-1.2.0`` has the one that raft-grpc-example has pinned all the time.
-    ``quickfixgo`` has the FIX client, and ``gobinance`` a bot for futures.
+    ``quickfixgo`` has the FIX client, ``gobinance`` a bot for futures, and ``monitoring`` the check of the chart's
+    objects for the Prometheus Operator.
     """
 
     def __missing__(self, kind: str) -> Path:
@@ -29,11 +31,13 @@ class GoPrograms(UserDict[str, Path]):
             programs = ("./cmd/wordtracker", "./cmd/raftlog")
             directory = build(BUILT / f"v{version}", f"-modfile=versions/v{version}.mod", *programs)
         elif kind == "raftadmin-1.2.0":
-            directory = build(BUILT / kind, "-modfile=versions/v1.3.11.mod", "github.com/Jille/raftadmin/cmd/raftadmin")
+            directory = build(BUILT / kind, "-modfile=versions/v1.6.0.mod", "github.com/Jille/raftadmin/cmd/raftadmin")
         elif kind == "quickfixgo":
             directory = build(BUILT / kind, ".", module=FIX_MODULE)
         elif kind == "gobinance":
             directory = build(BUILT / kind, ".", module=BOT_MODULE)
+        elif kind == "monitoring":
+            directory = build(BUILT / kind, ".", module=MONITORING_MODULE)
         else:
             raise KeyError(kind)
         self[kind] = directory
@@ -60,5 +64,5 @@ def module_directory(name: str) -> Path:
 
 if __name__ == "__main__":
     programs = GoPrograms()
-    for kind in ("go", "go-1.1.2", "go-1.7.0", "raftadmin-1.2.0", "quickfixgo", "gobinance"):
+    for kind in ("go", "go-1.6.0", "quickfixgo", "gobinance", "monitoring"):
         print(programs[kind])

@@ -1,11 +1,10 @@
-"""etcd, kube-apiserver and kube-controller-manager on loopback.  As a program, it fetches what the dry run needs."""
+"""etcd, kube-apiserver and kube-controller-manager on loopback."""
 
 import json
 import os
 import secrets
 import ssl
 import subprocess
-import tempfile
 import urllib.error
 import urllib.request
 from contextlib import ExitStack
@@ -20,15 +19,7 @@ from waiting import until
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = ("helm", "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
 PATH = f"{ROOT / 'build/kubernetes/bin'}:{os.environ['PATH']}"
-OPERATOR = "github.com/prometheus-operator/prometheus-operator@v0.79.2"
 CONTROLLERS = "statefulset,deployment,replicaset,job,serviceaccount,garbagecollector,pvc-protection,disruption"
-
-
-def operator_definitions():
-    """The files that define PodMonitor and PrometheusRule."""
-    module = subprocess.check_output(["go", "mod", "download", "-json", OPERATOR], cwd=tempfile.gettempdir())
-    directory = Path(json.loads(module)["Dir"], "example/prometheus-operator-crd")
-    return [directory / f"monitoring.coreos.com_{kind}.yaml" for kind in ("podmonitors", "prometheusrules")]
 
 
 class ControlPlane(ExitStack):
@@ -107,7 +98,3 @@ class ControlPlane(ExitStack):
             process = subprocess.Popen(words, cwd=self.directory, env=self.environment, stdout=log, stderr=log)
         self.callback(process.wait)
         self.callback(process.kill)
-
-
-if __name__ == "__main__":
-    operator_definitions()

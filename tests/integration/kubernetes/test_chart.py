@@ -1,13 +1,14 @@
 """The Helm chart: what Helm and a real API server say about it, and its pods as processes."""
 
 import inspect
+import json
 import shutil
 import subprocess
 import sys
 
 import pytest
 import yaml
-from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, ControlPlane, operator_definitions
+from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, ControlPlane
 
 from matchengine.cli.node import node
 from matchengine.tools.chaos.sandbox import run_inside
@@ -28,8 +29,8 @@ SETTINGS = ("image=test", EVERYTHING, f"{EVERYTHING},tls=false,engine=hashicorp,
 
 @pytest.fixture(autouse=True)
 def _programs():
-    if absent := [name for name in (*PROGRAMS, "go") if not shutil.which(name, path=PATH)]:
-        pytest.skip(f"not installed: {', '.join(absent)}; tests/install.sh kubernetes installs all but Go")
+    if absent := [name for name in PROGRAMS if not shutil.which(name, path=PATH)]:
+        pytest.skip(f"not installed: {', '.join(absent)}; tests/install.sh kubernetes installs them")
 
 
 def run(command, *more, environment=None, text=None):
@@ -114,18 +115,48 @@ def test_nodes_gateways_and_exporters_are_scraped_as_different_jobs():
     }
 
 
+@pytest.mark.parametrize(
+    ("kind", "right", "wrong"), [("PodMonitor", "relabelings", "relabeling"), ("PrometheusRule", "expr", "expression")]
+)
+def test_the_prometheus_operator_knows_each_field(go_programs, kind, right, wrong):
+    check = f"{go_programs['monitoring']}/monitoring {kind}"
+    texts = [json.dumps(each) for each in of_kind(kind, EVERYTHING)]
+    assert texts
+    for text in texts:
+        output(check, text=text)
+        done = run(check, text=text.replace(f'"{right}"', f'"{wrong}"'))
+        assert done.returncode and f'{wrong}"' in done.stderr
+
+
+def definition(kind):
+    """Makes a kind of the Prometheus Operator known to the API server, with any fields."""
+    group, plural = "monitoring.coreos.com", f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    return {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {
+            "group": group,
+            "scope": "Namespaced",
+            "names": {"kind": kind, "plural": plural},
+            "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],
+        },
+    }
+
+
 def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
     dry_run = "kubectl create --dry-run=server --warnings-as-errors -f -"
     with ControlPlane(tmp_path) as api:
         api.start()
-        for file in operator_definitions():
-            output("kubectl create -f", file, environment=api.environment)
+        for kind in ("PodMonitor", "PrometheusRule"):
+            output("kubectl create -f -", environment=api.environment, text=json.dumps(definition(kind)))
         output("kubectl wait --for condition=established --timeout 120s crd --all", environment=api.environment)
         for settings in SETTINGS:
             assert "statefulset.apps/venue-voter" in output(
                 dry_run, environment=api.environment, text=rendered(settings)
             )
-        for right, wrong, named in (("relabelings", "relabeling", "relabeling"), ("[ALL]", "[]", "PodSecurity")):
+        for right, wrong, named in (("volumeMounts", "mounts", "mounts"), ("[ALL]", "[]", "PodSecurity")):
             done = run(dry_run, environment=api.environment, text=rendered(EVERYTHING).replace(right, wrong))
             assert done.returncode and named in done.stderr
 
