@@ -5,12 +5,14 @@ import json
 import logging
 
 import pytest
-from library_nodes import TIMEOUT_S, Cluster
+from library_nodes import TIMEOUT_S, Cluster, served_by
 from tests.replication.conftest import on_each_backend
 
 from async_waiting import until
 from command_line import run_here
 from matchengine import Machine, SnapshotPolicy, UnstorableStateError, query
+from matchengine.replication.host import replica_check
+from matchengine.replication.host.replay_check import ReplayCheck
 from matchengine.replication.server.metrics import MetricsPage
 
 OFTEN = SnapshotPolicy(entries=4)
@@ -151,6 +153,34 @@ def test_the_commands_of_an_operator_name_the_field_and_stop_nothing(tmp_path, p
             field in json.loads(run_here("cluster", "status", "--json", "--addresses", address).out)["snapshot_fault"]
         )
         assert portal.call(apply, "") == 2
+
+
+@on_each_backend
+@pytest.mark.parametrize("is_hashed_first", [True, False])
+async def test_the_replay_check_lets_a_correction_change_the_state(single, settings, monkeypatch, is_hashed_first):
+    monkeypatch.setattr(replica_check, "_PERIOD_S", 0.02)
+    hashed = []
+    note = ReplayCheck.note_state_hash
+    monkeypatch.setattr(ReplayCheck, "note_state_hash", lambda *given: (note(*given), hashed.append(given[1])))
+
+    async def apply_and_hash(text):
+        await node.apply(text)
+        index = await node.read_index()
+        await until(lambda: hashed and hashed[-1] >= index)
+
+    node = single.make("a", Notes(), bootstrap=True, **settings)
+    await node.start()
+    await served_by(node)
+    await apply_and_hash("none")
+    if not is_hashed_first:
+        with pytest.raises(UnstorableStateError):
+            await node.snapshot()
+    await apply_and_hash("")
+    await node.stop()
+
+    node = single.make("a", CorrectedNotes(), bootstrap=True, **settings)
+    await node.start()
+    assert (await served_by(node)).note == "nothing"
 
 
 @pytest.mark.ci

@@ -143,6 +143,10 @@ class Listener(Protocol):
         """
         ...
 
+    def snapshot_fault_changed(self, fault: str) -> None:
+        """No snapshot can hold the state, for the reason ``fault``; it is empty once a snapshot has succeeded again."""
+        ...
+
     def called_by(self, caller: Server) -> None:
         """A peer has sent a Raft request while this server has a debt, or is a lone founder; its id may be empty."""
         ...

@@ -5,8 +5,9 @@ with a stretch, whichever snapshot it starts from.  The latest hash of a small s
 no result.
 
 Rules of this file.  An entry is recorded before its clients get their results, and only if it was executed to its end.
-So a corrected program gets past the entry at which the earlier one has failed.  Nothing is written until the replay has
-passed all that is recorded.
+So a corrected program gets past the entry at which the earlier one has failed.  A state that no snapshot can hold is
+not recorded, because a correction has to change it.  Nothing is written until the replay has passed all that is
+recorded.
 """
 
 import logging
@@ -49,6 +50,7 @@ class ReplayCheck:
         #: The stretches of earlier runs that the replay has yet to pass.
         self._awaited: deque[Stretch] = deque()
         self._state = StateMark()
+        self._is_storable = True
         self._file: ResultsFile | None = None
         self._has_failed = False
         #: Whether the program has executed a command since the start.
@@ -107,8 +109,16 @@ class ReplayCheck:
             return
         # Only commands change the state, and a replay is checked only after those.
         at = min(index, stretch.last_index)
-        if at >= self._state.at:  # a hash that has begun during the replay is older
+        is_newer = at >= self._state.at  # a hash that has begun during the replay is older
+        if is_newer and self._is_storable:
             self._state = StateMark(at, self._program, extend(0, digest))
+            self._write()
+
+    def note_snapshot_fault(self, fault: str) -> None:
+        """Take note that no snapshot can hold the state, or with an empty ``fault`` that one can again."""
+        self._is_storable = not fault
+        if fault:
+            self._state = StateMark()
             self._write()
 
     @cached_property

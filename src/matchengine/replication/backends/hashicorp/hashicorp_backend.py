@@ -62,7 +62,6 @@ from matchengine.replication.backends.hashicorp.raft_process import (
 from matchengine.replication.backends.initial_state import prepare_replay
 from matchengine.replication.backends.loss_watch import LossWatch
 from matchengine.replication.backends.peers_recovery import recover_if_asked
-from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.start_checks import vet_start
 from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
@@ -209,7 +208,7 @@ class HashicorpBackend:
             on_more=self._go_on_soon,
             on_due=self._ask_for_snapshot,
             on_captured=self._captured,
-            on_snapshot_fault=lambda fault: log_snapshot_fault(self._config.id, fault),
+            on_snapshot_fault=self._listener.snapshot_fault_changed,
             may_snapshot=self._listener.may_snapshot,
             timer=self._listener.step_timer,
             terms=self.applied_terms,
