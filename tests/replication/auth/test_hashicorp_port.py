@@ -28,6 +28,8 @@ async def at_port(certificates, go_programs, tmp_path):
     """
     (address,) = free_addresses(1)
     contexts = {name: client_context(TlsDirectory(certificates / "ours" / name)) for name in ("tom", "b")}
+    for context in contexts.values():
+        context.set_alpn_protocols(["h2"])  # gRPC ends a connection without it
     engine = {"engine": "hashicorp", "engine_program": go_programs["go"] / "matchengine-hashicorp"}
     config = NodeConfig(
         "a", address, tmp_path / "a", tls=certificates / "ours" / "a", connections=CONNECTIONS, **engine

@@ -56,8 +56,8 @@ class Journal:
         return iter([head, *(ballast[start : start + 1_000_000] for start in range(0, len(ballast), 1_000_000))])
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        head, _, self.ballast = b"".join(chunks).partition(b"\n\n")
-        lines = (line.split() for line in head.splitlines())
+        head, _, self.ballast = b"".join([b"\n", *chunks]).partition(b"\n\n")  # also if there is no entry
+        lines = (line.split() for line in head.splitlines()[1:])
         self.entries = [(int(index), bytes.fromhex(command.decode())) for index, command in lines]
         self.restores += 1
 

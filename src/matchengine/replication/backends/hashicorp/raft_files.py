@@ -95,6 +95,8 @@ class RaftFiles:
 
     def newest(self) -> SnapshotMeta | None:
         """Index and term of the newest intact snapshot."""
+        if self._is_new():
+            return None
         found = self._begin("newest-snapshot").finish()
         return SnapshotMeta(*frames.decode_json(found, tuple[int, int]), Configuration()) if found else None
 
