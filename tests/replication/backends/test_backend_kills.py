@@ -241,7 +241,14 @@ async def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(nodes):
 async def test_raft_dies_while_the_node_stops(nodes, monkeypatch):
     node = await filled(nodes, 5)
     backend = node.group.backend
-    backend._requests.send = lambda _request, _told: os.kill(backend._link._process.pid, signal.SIGKILL)
+    send = backend._requests.send
+
+    def kill_and_send(request, told):
+        backend._requests.send = send
+        os.kill(backend._link._process.pid, signal.SIGKILL)
+        send(request, told)
+
+    backend._requests.send = kill_and_send
     await node.stop()
     await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
