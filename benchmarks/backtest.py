@@ -100,7 +100,8 @@ def _wake_figures(plan: Plan, bot: _Bot, release: Release) -> Figures:
         # With room for the bot's warm-up, and for the pauses of its client.
         write_walk(walk, past_minutes + 60 + 2 * count * bot.pause_s // 60)
         _backtest(release, directory, [str(walk), f"--past={past_minutes}m", *bot.options], [bot.kind, str(count)])
-        spent = json.loads(Path(directory, "spent.json").read_text())
+        (written,) = Path(directory).rglob("spent.json")  # the bot may run in a copy of the directory
+        spent = json.loads(written.read_text())
     return {
         "venue, ms a wake": 1000 * spent["venue_s"] / count,
         "bot, ms a wake": 1000 * spent["bot_s"] / count,

@@ -55,6 +55,8 @@ async def test_reads_walk_neither_all_instruments_nor_all_assets(monkeypatch):
         for table in ("instruments", "assets"):
             read = getattr(MatchingEngine, table).fget
             monkeypatch.setattr(MatchingEngine, table, property(lambda engine, read=read: Unwalkable(read(engine))))
+        listed = MatchingEngine.listed_assets
+        monkeypatch.setattr(MatchingEngine, "listed_assets", lambda engine: Unwalkable(listed(engine)))
 
         account = await reader.account_status(with_overview=True, omit_settled=True)
         assert (symbols(account.positions), symbols(account.overview.assets)) == (["LIVE"], ["USD", "LIVE"])

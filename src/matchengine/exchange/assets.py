@@ -1,6 +1,6 @@
 """Assets: the currencies and coins that accounts hold, their totals, and each instrument's base and quote asset."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from struct import Struct
 from typing import Final
 
@@ -49,9 +49,9 @@ class AssetTable:
         """Every asset, without a copy; number n is at position n - 1."""
         return self._all
 
-    def listed(self) -> tuple[Asset, ...]:
-        """The assets without a finished redemption, in the order of their numbers."""
-        return tuple(self._listed.values())
+    def listed(self) -> Collection[Asset]:
+        """The assets without a finished redemption, in the order of their numbers, and without a copy."""
+        return self._listed.values()
 
     def delist(self, number: int) -> None:
         """Take an asset out of :meth:`listed`, and forget its past markets."""

@@ -1,6 +1,6 @@
 """The engine's read-only queries about instruments, orders, accounts and money."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import repeat
 from operator import attrgetter
 from typing import Final
@@ -333,8 +333,8 @@ class EngineQueries:
         """All assets, without a copy; number n is at position n - 1."""
         return self._treasury.assets.all()
 
-    def listed_assets(self) -> tuple[Asset, ...]:
-        """The assets without a finished redemption, in the order of their numbers."""
+    def listed_assets(self) -> Collection[Asset]:
+        """The assets without a finished redemption, in the order of their numbers, and without a copy."""
         return self._treasury.assets.listed()
 
     def asset(self, number: int) -> Asset | None:

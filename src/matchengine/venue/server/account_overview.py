@@ -1,6 +1,6 @@
 """What a gateway shows with an account, so that one read has all of it."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
@@ -75,7 +75,7 @@ class AccountOverviews:
         return report.exchange_time
 
 
-def _shown_assets(engine: MatchingEngine) -> Sequence[Asset]:
+def _shown_assets(engine: MatchingEngine) -> Collection[Asset]:
     """All listed assets, or if there are too many, the assets of the listed instruments."""
     assets = engine.listed_assets()
     if len(assets) <= _MAX_SHOWN_ASSETS:

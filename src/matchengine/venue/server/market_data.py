@@ -293,7 +293,7 @@ class MarketDataService(MarketDataServicer):
         if request.index_only:
             return response
         engine = engine_of(self._node)
-        assets = engine.listed_assets()
+        assets = tuple(engine.listed_assets())  # entries are applied between the turns
         response.redeemed = len(engine.assets) - len(assets)
         for count, asset in enumerate(assets, 1):
             response.assets.append(balances.wire_asset(asset))

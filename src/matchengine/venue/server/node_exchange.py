@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import MatchEngineError
@@ -70,7 +71,7 @@ def add_exchange_metrics(node: RaftNode) -> None:
 
 def _supplies(engine: MatchingEngine) -> dict[str, float]:
     totals = engine.asset_totals()
-    assets = engine.listed_assets()[:_MAX_SUPPLY_SERIES]
+    assets = islice(engine.listed_assets(), _MAX_SUPPLY_SERIES)
     return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in assets}
 
 
