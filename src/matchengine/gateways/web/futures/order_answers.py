@@ -7,7 +7,7 @@ from matchengine.gateways.web.futures.errors import rejection
 from matchengine.gateways.web.futures.order_requests import POSITION_SIDES, TIMES_IN_FORCE, WITH_POSITION
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.numbers import amount, fixed, milliseconds, plain
-from matchengine.gateways.web.server.order_terms import SELF_TRADE_NAMES, SIDE_NAMES, UNTRIGGERED
+from matchengine.gateways.web.server.order_terms import SELF_TRADE_NAMES, SIDE_NAMES, is_rejected
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id, is_open
 
@@ -48,8 +48,8 @@ def is_conditional(order: ReportRow) -> bool:
 def is_recorded(order: ReportRow) -> bool:
     """Whether Binance would know an order in the book.  It rejects two kinds that the exchange accepts and ends."""
     is_beyond_bound = order.reason == "BEYOND_COLLAR" and order.ord_type == pb.ORD_TYPE_MARKET
-    is_rejected = order.reason == "FOK_UNFILLED" or (is_beyond_bound and not Decimal(order.cum_qty or 0))
-    return not is_rejected or bool(terms_of(order).linked_order_id)
+    is_refused = order.reason == "FOK_UNFILLED" or (is_beyond_bound and not Decimal(order.cum_qty or 0))
+    return not is_refused or bool(terms_of(order).linked_order_id)
 
 
 def is_maker(fill: ReportRow) -> bool:
@@ -244,11 +244,6 @@ def _conditional_type(order: ReportRow) -> str:
         return "TRAILING_STOP_MARKET"
     kind = "TAKE_PROFIT" if order.take_profit else "STOP"
     return kind if order.ord_type == pb.ORD_TYPE_STOP_LIMIT else f"{kind}_MARKET"
-
-
-def is_rejected(order: ReportRow) -> bool:
-    """Whether a conditional order has triggered, and the order that it wanted to enter was rejected."""
-    return order.exec_type == ReportType.EXPIRED and order.reason not in UNTRIGGERED
 
 
 def _conditional_status(order: ReportRow, actual: ReportRow | None) -> str:

@@ -8,6 +8,7 @@ from matchengine.gateways.web.futures import order_answers as answers
 from matchengine.gateways.web.futures.order_answers import POSITION_SIDE_NAMES, terms_of
 from matchengine.gateways.web.market.markets import futures_name
 from matchengine.gateways.web.server.numbers import milliseconds
+from matchengine.gateways.web.server.order_terms import is_rejected
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import ReportRow, ReportType, is_open
 
@@ -62,7 +63,7 @@ def _trade_lite(update: Mapping[str, Any]) -> dict[str, Any]:
 
 def _of_conditional(report: ReportRow) -> Iterator[dict[str, Any]]:
     has_entered = report.exec_type == ReportType.TRIGGERED
-    if has_entered or answers.is_rejected(report):
+    if has_entered or is_rejected(report):
         yield answers.conditional_update(report, status="TRIGGERING")
     yield answers.conditional_update(report, status="TRIGGERED" if has_entered else "")
 

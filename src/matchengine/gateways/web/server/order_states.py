@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from matchengine.gateways.web.server.binance_ids import shown_report
 from matchengine.gateways.web.server.numbers import milliseconds
-from matchengine.gateways.web.server.order_terms import SIDE_NAMES, UNTRIGGERED
+from matchengine.gateways.web.server.order_terms import SIDE_NAMES, is_rejected
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow, ReportStatus, ReportType, client_id
@@ -72,5 +72,6 @@ def _type(order: ReportRow) -> str:
 def _status(order: ReportRow, terms: pb.FuturesReport) -> str:
     if terms.conditional and terms.linked_order_id:
         return "TRIGGERED"
-    is_refused = terms.conditional and order.exec_type == ReportType.EXPIRED and order.reason not in UNTRIGGERED
-    return "REJECTED" if is_refused else _STATUSES.get(order.ord_status, "NEW")
+    if terms.conditional and is_rejected(order):
+        return "REJECTED"
+    return _STATUSES.get(order.ord_status, "NEW")

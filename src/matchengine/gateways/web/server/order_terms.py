@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 from matchengine.gateways.web.server.api_errors import ApiError, wrong
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.typed_records import ReportRow, ReportType
 
 _SIDES: Final = {"BUY": pb.SIDE_BUY, "SELL": pb.SIDE_SELL}
 SIDE_NAMES: Final[dict[int, str]] = {value: name for name, value in _SIDES.items()}
@@ -20,7 +21,12 @@ BAD_TYPE: Final = ApiError(-1116, "Invalid orderType.")
 BAD_TIME_IN_FORCE: Final = ApiError(-1115, "Invalid timeInForce.")
 _BAD_SIDE: Final = ApiError(-1117, "Invalid side.")
 #: A conditional order that expires for another reason has triggered, and its order was rejected.
-UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
+_UNTRIGGERED: Final = ("", "POSITION_CLOSED", "LIQUIDATED")
+
+
+def is_rejected(order: ReportRow) -> bool:
+    """Whether a conditional order has triggered, and the order that it wanted to enter was rejected."""
+    return order.exec_type == ReportType.EXPIRED and order.reason not in _UNTRIGGERED
 
 
 def side_of(parameters: Parameters) -> pb.Side:
