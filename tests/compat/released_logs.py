@@ -45,6 +45,7 @@ LEVELS = [
     Levels(7, 12),
     Levels(8, 13),
     Levels(9, 14),
+    Levels(10, 15),
 ]
 SECOND_NS = 1_000_000_000
 OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)

@@ -17,6 +17,7 @@ import stored_futures
 import stored_machines
 import stored_markets
 import stored_recovery
+import stored_redemptions
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
@@ -185,6 +186,7 @@ def write(folder):
     stored_candles.write(folder)
     stored_markets.write(folder)
     stored_fees.write(folder)
+    stored_redemptions.write(folder)
     stored_venue.write_test_venue(folder)
     stored_venue.write_extended_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
@@ -270,6 +272,7 @@ KINDS = {
     **stored_markets.KINDS,
     **stored_fees.KINDS,
     **stored_recovery.KINDS,
+    **stored_redemptions.KINDS,
 }
 
 

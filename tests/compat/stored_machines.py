@@ -1,7 +1,7 @@
 """What a release stores for the library's users: the key-value store with leases, a machine's classes, request ids.
 
 Rules of this file.  The stored directories describe the classes of the machines, so those classes never change.  A
-lease lasts a year at most, and a request id is promised for a minute, so both are written and opened at fixed times,
+lease lasts a year at most, and a request id a day, so both are written and opened at fixed times,
 whatever the day is.
 """
 
@@ -23,6 +23,7 @@ from exchange_under_test import TIMEOUT_S
 
 from matchengine import Machine, MachineError, Node, NodeConfig, RejectedError, migration, query, store
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.host.group import Group
 from matchengine.service import InvalidArgumentError
 
 HOUR_MS = 3_600_000
@@ -383,6 +384,8 @@ async def ask_diary(folder):
 # --- all ---------------------------------------------------------------------------------------
 
 
+# An orderly stop takes a snapshot, which would leave no stored command for a later release to replay.
+@mock.patch.object(Group, "take_last_snapshot", mock.AsyncMock())
 def write(folder, engine):
     asyncio.run(write_ledger(folder, engine))
     # HashiCorp Raft stamps entries in its own process, whose clock cannot be set.

@@ -135,6 +135,15 @@ withdraw 2 USD 1 --source bank --number 5
 account show 2
 account unfreeze 2
 cluster accept-loss
+asset add YES --decimals 0
+instrument add YES --tick 0.01 --lot 1 --base YES --quote USD --high-price 0.99 --closes-at 2199-03-01T18:00
+instrument status YES
+deposit 2 YES 3
+submit YES sell 1 0.60 --id 6 --account 2
+submit YES buy 1 0.60 --id 7
+asset redeem YES 9999 USD --payer 3
+asset redeem YES 1.00 USD --payer 3
+account show 1
 """
 #: By whose key, or ``-``.
 VENUE_REQUESTS = """
@@ -177,6 +186,12 @@ alice GET /sapi/v1/margin/allAssets
 alice POST /sapi/v1/asset/get-funding-asset
 alice POST /sapi/v3/asset/getUserAsset
 desk POST /operator/test/now
+alice GET /orders symbol=COIN
+alice GET /reports
+alice GET /restrictions
+desk GET /operator/nodes
+desk POST /operator/withdraw account=1&asset=GOLD&amount=1&number=2
+desk POST /operator/redeem asset=GOLD&price=1&currency=USD&payer=1
 """
 #: For the venue of ``TEST_VENUE``; each gets ``--json``.
 CONTROL_CALLS = """

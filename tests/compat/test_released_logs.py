@@ -19,7 +19,7 @@ REACHED = {
     1: Reason.INVALID_TIME_IN_FORCE,
     **dict.fromkeys((2, 3), Reason.NOT_IN_THIS_PHASE),
     4: Reason.BEYOND_BAND,
-    **dict.fromkeys(range(5, 15), Reason.AMOUNT_OUT_OF_LIMITS),
+    **dict.fromkeys(range(5, 16), Reason.AMOUNT_OUT_OF_LIMITS),
 }
 
 

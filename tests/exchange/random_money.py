@@ -16,15 +16,19 @@ from matchengine.exchange.levels import (
     LIMITED_AMOUNTS,
     LOSS_ACTIVATIONS,
     OPEN_ORDER_LIMITS,
+    REDEMPTIONS,
 )
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
+    RedemptionTerms,
     pack_asset,
     pack_bust,
     pack_freeze,
     pack_funding,
     pack_naming,
+    pack_payout,
+    pack_redemption,
 )
 from matchengine.exchange.types import (
     A_DAY,
@@ -306,3 +310,17 @@ class MoneyMarket(Market):
         amount = min(unit * self._quantity() * self.wealth + self.pick((0, 0, 1, 7)), 10**38 // 3)
         other = self.pick(self.accounts) if kind == MovementKind.TRANSFER else 0
         return FundingRequest(kind, "bank", 0, account, asset, amount, other)
+
+
+class RedeemingMarket(MoneyMarket):
+    """Tries to redeem the base asset as soon as the books have a few orders, and goes on with a page at a time."""
+
+    def aside(self, engine, time):
+        yield from super().aside(engine, time)
+        if engine.level < REDEMPTIONS or not engine.assets:
+            return
+        if engine.unfinished_redemptions():
+            yield pack_payout(BASE, self._some(engine.holders(BASE) or [0], 2)), time
+        elif engine.totals()[0] > 8 and self.chance.random() < 0.3:
+            price = self.pick((0, 1, 10**9))
+            yield pack_redemption(RedemptionTerms(BASE, price, QUOTE, self.pick(self.accounts))), time

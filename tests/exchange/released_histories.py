@@ -8,7 +8,7 @@ from functools import partial
 from hashlib import sha256
 
 from random_histories import Batch, Restore, Rise, events
-from random_money import MoneyMarket
+from random_money import RedeemingMarket
 
 from matchengine.exchange.levels import BALANCES, FREEZES, FUNDING_GROUPS
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -41,6 +41,8 @@ COUNTS = {
     (12, 13): 8,
     (14, 14): 24,
     (13, 14): 8,
+    (15, 15): 32,
+    (14, 15): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [
@@ -50,7 +52,7 @@ HISTORIES = [
 ]
 
 
-class OperatedMarket(MoneyMarket):
+class OperatedMarket(RedeemingMarket):
     """Operators also freeze and unfreeze accounts, and send fundings in groups."""
 
     def aside(self, engine, time):

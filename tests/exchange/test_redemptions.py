@@ -9,7 +9,7 @@ from futures_tools import listing as contract_listing
 from implementations import needs_kernel
 from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, deposit, reserve, transfer, void
 from msgspec.structs import replace
-from random_money import BASE, QUOTE, MoneyMarket
+from random_money import RedeemingMarket
 
 from matchengine.exchange import levels, redemptions
 from matchengine.exchange.codec import unpack_listed
@@ -282,20 +282,6 @@ def test_the_audit_finds_a_wrong_payment(held, account, change, text):
 
 
 # --- both books ----------------------------------------------------------------------------
-
-
-class RedeemingMarket(MoneyMarket):
-    """Tries to redeem the base asset as soon as the books have a few orders, and goes on with a page at a time."""
-
-    def aside(self, engine, time):
-        yield from super().aside(engine, time)
-        if engine.level < levels.REDEMPTIONS or not engine.assets:
-            return
-        if engine.unfinished_redemptions():
-            yield pack_payout(BASE, self._some(engine.holders(BASE) or [0], 2)), time
-        elif engine.totals()[0] > 8 and self.chance.random() < 0.3:
-            price = self.pick((0, 1, 10**9))
-            yield pack_redemption(RedemptionTerms(BASE, price, QUOTE, self.pick(self.accounts))), time
 
 
 @needs_kernel

@@ -8,7 +8,7 @@ from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.matching_engine import MatchingEngine
 from tiers import ci, nightly
 
-pytestmark = pytest.mark.parametrize("level", [10, 11, 12, 13, 14])
+pytestmark = pytest.mark.parametrize("level", [10, 11, 12, 13, 14, 15])
 
 
 def replay(build, level, number):
