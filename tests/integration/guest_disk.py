@@ -4,6 +4,7 @@ The blocks run in a chroot, because commands are slow under emulation.  They ena
 """
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -68,7 +69,8 @@ def install_program(root):
     """Run ``make install`` with this machine's tools and network, into the guest's /opt.  pip writes the bytecode."""
     block = block_with("make install").changed(VERSION | {"web,postgres,kafka,data": "web"})
     prefix, make, *_ = block.text.splitlines()
-    subprocess.run(["cp", "-a", "--parents", PYTHON.parents[1], root], check=True)
+    python_home = PYTHON.parents[1]
+    shutil.copytree(python_home, root / python_home.relative_to("/"), symlinks=True, dirs_exist_ok=True)
     variables = {"PATH": PATH, "PYTHON": str(PYTHON), "PYTHONPATH": "", "MATCHENGINE_COMPILE": "1"}
     (root / "opt/matchengine").mkdir()
     # The overlay gives the mount a place, and hides no compiler that is in this machine's /opt.
