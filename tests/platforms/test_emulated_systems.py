@@ -240,7 +240,7 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
 def test_the_guard_holds_on_windows(pure_windows_python, tmp_path, namespaces):
     bot = [f"Z:{ROOT}/tests/bot_testing/bot_start/connecting_bot.py", "192.0.2.1"]
     output, received = run_at_mocks(tmp_path, *pure_windows_python, "-c", GUARDED, *bot, **own_wine_server(tmp_path))
-    assert [way for way, is_blocked in json.loads(output).items() if not is_blocked] == ["local database"]
+    assert [way for way, is_blocked in json.loads(output).items() if not is_blocked] == ["venue", "own server"]
     assert [each for each in received if each != ["127.0.0.1", ""]] == [["127.0.0.1", "hello"]]
 
 

@@ -59,7 +59,6 @@ WAYS = {
     "venue": lambda: send(("localhost", 8080)),
     "own server": connect_to_own_server,
     "local database": lambda: send(("localhost", 6379)),
-    "unix socket": lambda: socket.socket(socket.AF_UNIX).connect("\0database"),
     "socket": lambda: send((HOST, 80)),
     "datagram": lambda: socket.socket(type=socket.SOCK_DGRAM).sendto(b"hello", (HOST, 53)),
     "lookup": lambda: socket.gethostbyname(HOST),
@@ -74,6 +73,8 @@ WAYS = {
     "child without variables": lambda: child(env={}),
     "shell": lambda: subprocess.call(["sh", "-c", "exit 0"]),
 }
+if hasattr(socket, "AF_UNIX"):
+    WAYS["unix socket"] = lambda: socket.socket(socket.AF_UNIX).connect("\0database")
 if find_spec("aiodns"):
     WAYS["aiodns"] = lambda: asyncio.run(resolve())
 if find_spec("uvloop"):
