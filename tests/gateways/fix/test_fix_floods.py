@@ -42,9 +42,32 @@ def test_only_a_backlog_that_stays_late_is_a_flood(seconds, is_flooded):
     for second, kind in enumerate(seconds.split(), 1):
         if kind in ("late", "timely", "resent"):
             oldest = SimpleNamespace(first_sent_monotonic=-1 if kind == "resent" else 1)
-            watch.note_round(oldest, is_backlog_late=kind != "timely")
+            watch.note_round(oldest, second * SECOND, is_backlog_late=kind != "timely")
         watch.tick(second * SECOND, has_backlog=kind != "idle")
     assert watch.is_flooded == is_flooded
+
+
+@pytest.mark.parametrize(
+    ("ages_s", "is_flooded"),
+    [
+        pytest.param([20, 19, 18, 17, 16, 15, 14], False, id="catching up"),
+        pytest.param([20, 21, 19, 20, 18, 19, 17], False, id="catching up unevenly"),
+        pytest.param([20, 19, None, None, None, 21, 20, 19, 19], False, id="catching up through a failover"),
+        pytest.param([20, 20, 21, 20, 21], True, id="standing still"),
+        pytest.param([20, 19, 20, 21, 22, 23], True, id="falling behind again"),
+    ],
+)
+def test_a_client_that_is_catching_up_does_not_flood(ages_s, is_flooded):
+    watch = FloodWatch(0)
+    watch.tick(100 * SECOND, has_backlog=False)
+    verdicts = []
+    for second, age_s in enumerate(ages_s, 101):
+        if age_s is not None:
+            oldest = SimpleNamespace(first_sent_monotonic=(second - age_s) * SECOND)
+            watch.note_round(oldest, second * SECOND, is_backlog_late=True)
+        watch.tick(second * SECOND, has_backlog=True)
+        verdicts.append(watch.is_flooded)
+    assert any(verdicts) == is_flooded
 
 
 async def test_a_session_that_floods_is_told_why_and_can_log_on_without_answering(venue, monkeypatch):

@@ -307,7 +307,8 @@ class FixTrader:
         oldest = self._waiting[0]
         # Fewer messages are late for another reason, such as a slow link or a clock that was set back.
         is_backlog = len(self._waiting) > _MAX_TOGETHER
-        self.flood_watch.note_round(oldest, is_backlog_late=is_backlog and self._execution.lateness()(oldest))
+        is_backlog_late = is_backlog and self._execution.lateness()(oldest)
+        self.flood_watch.note_round(oldest, time.monotonic_ns(), is_backlog_late=is_backlog_late)
 
     async def _pass_over(self) -> None:
         """Store numbers that count the messages that :meth:`trade` has taken, without executing those messages."""
