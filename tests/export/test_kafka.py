@@ -358,7 +358,7 @@ def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     index = must(topics.export(exchange)).last["index"]
     trade(exchange, 20)
     lose_journal(exchange)
-    must(exchange.call("backup night.backup"))
+    must(exchange.call("backup night.backup --no-journal"))
     trade(exchange, 30)
     done = topics.export(exchange)
     assert done.code == 1 and f"--accept-gap {index}" in done.err
