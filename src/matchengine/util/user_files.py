@@ -168,9 +168,15 @@ def _unpacking(packed: IO[bytes], stack: contextlib.ExitStack) -> Callable[[int]
         return stack.enter_context(archive.open(_only_member(archive))).read
     for magic, library in _FORMATS.items():
         if start.startswith(magic):
-            extended = io.BufferedReader(_Extended(packed, library.compress(_END)))
+            extended = io.BufferedReader(_Extended(packed, _last_stream(library)))
             return _UpToEnd(stack.enter_context(library.open(extended))).read
     return packed.read
+
+
+def _last_stream(library: ModuleType) -> bytes:
+    # By default, the encoder of xz takes 85 MiB however short its input is.
+    stream: bytes = lzma.compress(_END, preset=0) if library is lzma else library.compress(_END)
+    return stream
 
 
 def _only_member(archive: zipfile.ZipFile) -> str:
