@@ -8,11 +8,14 @@ import sys
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
 from attacks import Target
 
+from matchengine import DeadlineError
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 ATTACKS = Path(__file__).with_name("attacks.py")
@@ -40,12 +43,20 @@ def memory_mib(process_id: int) -> int:
     return own + sum(memory_mib(int(child)) for child in children)
 
 
+async def place(client: ExchangeClient, number: int) -> list[pb.Report]:
+    """A node whose clock has jumped ahead refuses one order as late, and that refusal tells the client the time."""
+    order = partial(client.new_order, "ACME", BUY, "1", price="99", cl_ord_id=number)
+    with suppress(DeadlineError):
+        return await order()
+    return await order()
+
+
 async def observe(client: ExchangeClient, target: Target, during: Awaitable[object]) -> Observation:
     """Place and cancel an order at a time until ``during`` is over, and time each answer."""
     over, taken = asyncio.ensure_future(during), []
     while not over.done():
         number, began = next(NUMBERS), time.perf_counter()
-        (placed,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
+        (placed,) = await place(client, number)
         between = time.perf_counter()
         (cancelled,) = await client.cancel(number)
         taken += [1000 * (between - began), 1000 * (time.perf_counter() - between)]
