@@ -1,4 +1,7 @@
-"""A FIX client that keeps quoting at half of its gateway's capacity trades again after an outage."""
+"""A FIX client that keeps quoting at half of its gateway's capacity trades again after an outage.
+
+It needs the machine to itself: a neighbour would lower the capacity after it has been measured.
+"""
 
 import asyncio
 import time
@@ -71,6 +74,8 @@ class Quoter(FixClient):
             assert self.accepted.setdefault(number, message.get(37)) == message.get(37), "executed twice"
         elif message.type == "8" and message.get(39) == "8":
             self.rejected.add(int(message.get(11)))
+        elif message.type == "5":
+            assert "sends faster" not in message.get(58), "taken for a flood"
 
     async def quote(self, due, until):
         """Keep the number of quotes at ``due()``."""
