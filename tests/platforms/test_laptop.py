@@ -36,7 +36,7 @@ MATCHENGINE = Path(sysconfig.get_path("scripts"), "matchengine.exe" if IS_WINDOW
 #: It only ends what hangs.
 PATIENCE_S = 600
 #: Python prints this if Wine refuses one of two simultaneous sends to the event loop.  Ctrl-C still works.
-WAKE_UP_WARNING = "Exception ignored when trying to send to the signal wakeup fd:\nTraceback"
+WAKE_UP_WARNING = "Exception ignored while trying to send to the signal wakeup fd:\nTraceback"
 
 #: Prints the help of every command, and of every command below it.
 ALL_HELP = """
