@@ -13,7 +13,7 @@ from matchengine.testing.simulator.world import World
 from tiers import nightly
 
 
-@pytest.mark.parametrize("seed", [0, *nightly([2])])
+@pytest.mark.parametrize("seed", [0, *nightly([4])])
 def test_every_rule_holds(monkeypatch, seed):
     with_habits(like(plain, forgetful))(monkeypatch)
     result = run(Plan(seed, 4000, 3, OUTAGES))
