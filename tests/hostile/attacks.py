@@ -56,6 +56,7 @@ class Target(msgspec.Struct):
 #: One attempt after the other; each yields when it has begun another one.
 Attack = Callable[[Target], AsyncIterator[None]]
 ATTACKS: dict[str, Attack] = {}
+WRONG_CLOCK = "a clock a day off"
 SWEEPS = "sweeps of a large book"
 #: Those that begin with a large book.
 ON_LARGE_BOOK = ("state hashes of a large book", SWEEPS)
@@ -430,7 +431,7 @@ async def sweeps(target: Target) -> AsyncIterator[None]:
                 yield
 
 
-@attack("a clock a day off")
+@attack(WRONG_CLOCK)
 async def wrong_clock(target: Target) -> AsyncIterator[None]:
     """The clock of the node jumps, since clients tell it no time; see ``skewed_node.py``."""
     while True:

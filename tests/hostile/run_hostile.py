@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from attacks import ATTACKS, ON_LARGE_BOOK, SWEEPS, Target, fill_book
+from attacks import ATTACKS, ON_LARGE_BOOK, SWEEPS, WRONG_CLOCK, Target, fill_book
 from trading import attacker, observe
 
 from matchengine.cluster.processes import free_addresses
@@ -67,7 +67,7 @@ async def withstand(name: str, seconds: float, target: Target, tls: str) -> str:
         await client.add_instrument("ACME", "0.01", "1")
         async for _ in fill_book(client, target.orders if name in ON_LARGE_BOOK else 0):
             pass
-        seen = await observe(client, target, attack())
+        seen = await observe(client, target, attack(), has_jumping_clock=name == WRONG_CLOCK)
     # The system may have queued thousands of dead connections, and gRPC pauses for a second whenever it runs out of
     # descriptors while it accepts them.
     async with ExchangeClient(target.address, account=2, timeout_s=60, tls=tls) as newcomer:

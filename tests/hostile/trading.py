@@ -43,20 +43,23 @@ def memory_mib(process_id: int) -> int:
     return own + sum(memory_mib(int(child)) for child in children)
 
 
-async def place(client: ExchangeClient, number: int) -> list[pb.Report]:
+async def place(client: ExchangeClient, number: int, *, has_jumping_clock: bool) -> list[pb.Report]:
     """A node whose clock has jumped ahead refuses one order as late, and that refusal tells the client the time."""
     order = partial(client.new_order, "ACME", BUY, "1", price="99", cl_ord_id=number)
-    with suppress(DeadlineError):
-        return await order()
+    if has_jumping_clock:
+        with suppress(DeadlineError):
+            return await order()
     return await order()
 
 
-async def observe(client: ExchangeClient, target: Target, during: Awaitable[object]) -> Observation:
+async def observe(
+    client: ExchangeClient, target: Target, during: Awaitable[object], *, has_jumping_clock: bool = False
+) -> Observation:
     """Place and cancel an order at a time until ``during`` is over, and time each answer."""
     over, taken = asyncio.ensure_future(during), []
     while not over.done():
         number, began = next(NUMBERS), time.perf_counter()
-        (placed,) = await place(client, number)
+        (placed,) = await place(client, number, has_jumping_clock=has_jumping_clock)
         between = time.perf_counter()
         (cancelled,) = await client.cancel(number)
         taken += [1000 * (between - began), 1000 * (time.perf_counter() - between)]

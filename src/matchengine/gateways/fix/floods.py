@@ -2,8 +2,8 @@
 
 Rules of this file.  The gateway cannot catch up with such a client by rejecting what is late, because a rejection costs
 a good part of what an order does.  Nothing would be executed, and cancels would wait ever longer.  A client is not
-blamed for a time in which the exchange answers nothing, nor for what it has sent before its Logon.  Nor is
-one that is catching up: a Logout would only make its backlog longer, each time.
+blamed for a time in which the exchange answers nothing, nor for what it has sent before its Logon.  A client that
+is catching up stays logged on, because each Logout would make its backlog longer.
 """
 
 import math
