@@ -102,7 +102,7 @@ kernel: $(COMPILED)
 # Every target that runs code has to compile first. New packages alone are no reason to do it again.
 # Each version of Python has its own modules.
 $(COMPILED): setup.py $(CYTHON) | $(STAMP)
-	@echo "make: compiling the matching kernel, which takes about a minute ..."
+	@echo "make: compiling the matching kernel, which takes a few minutes ..."
 	@find src -name "*.$$($(BIN)/python -c 'import sys; print(sys.implementation.cache_tag)')*.so" -delete
 	@$(BIN)/python setup.py --quiet build_ext --inplace
 	@touch $@
@@ -237,7 +237,7 @@ tags:
 
 install: ## Install the commands into PREFIX (default ~/.local); EXTRAS=web,data,kafka,postgres adds the exporters
 	$(call make_venv,$(PREFIX)/share/matchengine)
-	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes about a minute ..."
+	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes a few minutes ..."
 	@! command -v go >/dev/null || echo "make: Go builds the program of --engine hashicorp, which takes up to two more ..."
 	$(PREFIX)/share/matchengine/bin/python -m pip install --quiet --disable-pip-version-check \
 		-c constraints.txt --upgrade pip
