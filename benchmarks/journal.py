@@ -1,5 +1,6 @@
 """How fast a journal grows, and a node with a large one: its start, its memory, and the time of queries."""
 
+import asyncio
 import atexit
 import os
 import random
@@ -31,6 +32,8 @@ from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal_keeper import DIRECTORY
 
 _QUERIES = 25
+#: A node pauses its readers after a long query.  Without a rest, the next query would be timed with that pause.
+_REST_S = 0.1
 _PAGE_ROWS = 100
 _BATCHES, _SINGLE_ORDERS = 500, 20_000
 
@@ -143,6 +146,7 @@ async def _queries(reader: ExchangeReader, journal: _Journal, chance: random.Ran
     samples: dict[str, list[float]] = {}
 
     async def timed(name: str, min_rows: int, query: Awaitable[ReportPage]) -> None:
+        await asyncio.sleep(_REST_S)
         began = time.perf_counter()
         page = await query
         samples.setdefault(f"{name}, ms", []).append(1000 * (time.perf_counter() - began))
