@@ -200,7 +200,7 @@ def main() -> None:
         import_module("matchengine.util.real_time").monotonic = clock.now_s
     # A node pauses its readers by the CPU time of their work, which counting multiplies.  A pause would add steps.
     time.thread_time = lambda: 0.0
-    # It also pauses after a step of its machine that takes long, as the steps of a slow computer do.
+    # A node also pauses after a long step of its machine, so a slow computer would count more.
     time.perf_counter = clock.now_s
 
     def new_event_loop() -> asyncio.AbstractEventLoop:
