@@ -43,6 +43,10 @@ def offer(v: Victim, index: int, own_term: int, data: bytes, **fields: object) -
     return [pb.InstallSnapshotRequest(**first | fields), pb.InstallSnapshotRequest(rpc_header={}, data=data)]
 
 
+def is_installing(v: Victim) -> bool:
+    return v.node.group.backend.replica._raft._installer._running is not None
+
+
 async def test_a_stale_suffix_is_not_applied_by_a_commit_index_beyond_what_was_proven(v) -> None:
     proven = v.status.last_index
     await v.append([v.entry(b"stale")], leader_commit_index=proven)
@@ -108,7 +112,7 @@ async def test_a_snapshot_that_never_ends_blocks_neither_heartbeats_nor_a_later_
     for message in offer(v, index, TERM, b"data")[:sent]:
         await stalled.write(message)
 
-    await until(lambda: v.node.group.backend.replica._raft._installer._running, "the node has heard of it")
+    await until(lambda: is_installing(v), "the node has heard of it")
     second = v.stub.InstallSnapshot(iter(offer(v, index, TERM, b"data")))
     assert (await refusal(second))[1] == "another snapshot is being installed"
     await v.lead()
@@ -120,14 +124,18 @@ async def test_a_snapshot_that_never_ends_blocks_neither_heartbeats_nor_a_later_
 
 
 async def test_a_snapshot_that_stops_half_way_is_given_up(v, monkeypatch) -> None:
-    monkeypatch.setattr(inbound, "_SILENCE_S", 0.05)
     index = v.status.last_index + 10
-    stalled = v.stub.InstallSnapshot()
-    await stalled.write(offer(v, index, TERM, b"data")[0])
-    assert (await refusal(stalled))[1] == "received no data for 0.05 s"
+    with monkeypatch.context() as patch:
+        patch.setattr(inbound, "_SILENCE_S", 0.05)
+        stalled = v.stub.InstallSnapshot()
+        await stalled.write(offer(v, index, TERM, b"data")[0])
+        assert (await refusal(stalled))[1] == "received no data for 0.05 s"
+
     aborted = v.stub.InstallSnapshot()
     await aborted.write(offer(v, index, TERM, b"data")[0])
+    await until(lambda: is_installing(v), "the node has heard of it")
     aborted.cancel()
+    await until(lambda: not is_installing(v), "the node has heard of the cancellation")
     await v.lead()
     assert (await v.stub.InstallSnapshot(iter(offer(v, index + 10, TERM, b"whole")))).success
     assert v.machine.commands == [b"whole"]
