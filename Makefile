@@ -66,7 +66,8 @@ PYTEST := $(BIN)/python -m pytest
 # Tests often wait for an election, a disk or a process, so each processor gets two workers.
 IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 # These tests need the machine to themselves.
-ALONE := tests/tools/chaos/test_chaos_run.py tests/integration/kubernetes/test_chart.py
+ALONE := tests/tools/chaos/test_chaos_run.py tests/integration/kubernetes/test_chart.py \
+	tests/integration/test_page_installations.py::test_the_demonstration_runs
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci nightly sim chaos fuzz hostile \
 	check check-proto check-reference format proto reference proto-go engine notebook screenshot bench wheel \
@@ -138,7 +139,7 @@ test-newest:
 	$(MAKE) test $(WITH_NEWEST_PYTHON)
 
 test-ci: $(COMPILED)
-	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 $(ALONE:%=--ignore=%) $(HALF:%=--half=%) \
+	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 $(ALONE:%=--deselect=%) $(HALF:%=--half=%) \
 		$(TESTS) || failed=1; \
 	test "$(HALF)" = 1 || $(PYTEST) -m "ci and not nightly" --durations=5 $(ALONE) $(TESTS); \
 	exit $${failed:-0}
