@@ -5,8 +5,10 @@ it first yields ``END_OF_READING`` with that exchange.
 """
 
 import json
+import os
 import tarfile
 import tempfile
+from functools import cache
 from pathlib import Path
 
 from exchange_under_test import Exchange
@@ -41,9 +43,24 @@ def given_answers(commit):
         return json.load(packed.extractfile(file))
 
 
-def unpack(commit, folder):
+@cache
+def members_of(commit):
+    """Each directory and file of the archive, and the file's bytes without the zeros at their end."""
     with tarfile.open(archive_of(commit)) as packed:
-        packed.extractall(folder, filter="tar")
+        return [(each, packed.extractfile(each).read().rstrip(b"\0") if each.isfile() else b"") for each in packed]
+
+
+def unpack(commit, folder):
+    """The logs are preallocated, so an archive has up to 290 MiB of zeros.  They become holes in the files."""
+    for member, data in members_of(commit):
+        path = Path(folder, member.name)
+        if member.isdir():
+            path.mkdir(exist_ok=True)
+        else:
+            path.write_bytes(data)
+            os.truncate(path, member.size)
+        path.chmod(member.mode)
+        os.utime(path, (member.mtime, member.mtime))
 
 
 def pack(commit, folder):

@@ -15,7 +15,7 @@ from deployment import issue_certificates
 from library_user import MACHINES, TIMEOUT_S, customer
 
 from async_waiting import until
-from git_history import PREVIOUS, RELEASES, ROOT, program_at
+from git_history import PREVIOUS, RELEASES, ROOT, files_at
 from go_programs import build
 from matchengine import MatchEngineError, NodeConfig, restore
 from matchengine.cluster.processes import free_addresses
@@ -116,7 +116,7 @@ async def kill(process):
 @pytest.mark.nightly
 @pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
 async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, tmp_path, tmp_path_factory, request):
-    release = program_at(RELEASES[PREVIOUS], tmp_path_factory, "." if engine == "hashicorp" else "src")
+    release = files_at(RELEASES[PREVIOUS], tmp_path_factory, "." if engine == "hashicorp" else "src")
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")
         build(release / "build" / "engine", "./cmd/matchengine-hashicorp", module=release / "engines" / "hashicorp")

@@ -11,7 +11,7 @@ import everyday_machines
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get, must
 
-from git_history import PREVIOUS, RELEASES, program_at, releases_since
+from git_history import PREVIOUS, RELEASES, files_at, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
 from missing import require_packages
 from protos import generate
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.ci
 
 @pytest.fixture(scope="module")
 def examples(tmp_path_factory):
-    return program_at(RELEASES[PREVIOUS], tmp_path_factory, "examples")
+    return files_at(RELEASES[PREVIOUS], tmp_path_factory, "examples")
 
 
 def run(program, *words, runner=()):

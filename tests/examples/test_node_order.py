@@ -13,7 +13,7 @@ from bank_tellers import NODE_MODULES
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
-from git_history import PREVIOUS, RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, files_at
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.cluster.local import LocalCluster
 from tiers import nightly
@@ -64,7 +64,7 @@ def order_in_guide():
 def checkout(request, tmp_path_factory):
     """The example of a release, which loads that release's protocol, has to keep working too."""
     if request.param in RELEASES:
-        return program_at(RELEASES[request.param], tmp_path_factory, ".")
+        return files_at(RELEASES[request.param], tmp_path_factory, ".")
     return ROOT
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 
-from git_history import PREVIOUS, RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, files_at
 from missing import require_packages
 from tiers import nightly
 
@@ -41,7 +41,7 @@ def importable_bot(request, monkeypatch, tmp_path_factory):
     """The bot of a release has to keep its result too."""
     examples = ROOT / "examples"
     if request.param in RELEASES:
-        examples = program_at(RELEASES[request.param], tmp_path_factory, "examples")
+        examples = files_at(RELEASES[request.param], tmp_path_factory, "examples")
     monkeypatch.syspath_prepend(examples)
     yield
     for module in ("trend_bot", "retries"):

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -10,7 +9,7 @@ from page_session import PageSession
 from running_nodes import SOURCES, TIMEOUT_S, RunningNode  # noqa: F401 - tests import them from here
 
 from command_line import Finished, run_here
-from git_history import PREVIOUS, RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, files_at, program_at
 from go_programs import build
 from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import PROGRAM, free_addresses
@@ -74,7 +73,7 @@ def matchengine_process():
 @pytest.fixture(scope="session")
 def sources_of(tmp_path_factory):
     """Gives the sources of the release with a version."""
-    return cache(lambda version: program_at(RELEASES[version], tmp_path_factory))
+    return lambda version: program_at(RELEASES[version], tmp_path_factory)
 
 
 @pytest.fixture
@@ -83,6 +82,6 @@ def previous_sources(request, engine, sources_of, tmp_path_factory):
     if engine != ClusterEngine.HASHICORP:
         return sources_of(PREVIOUS)
     request.getfixturevalue("go_programs")
-    checkout = program_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
+    checkout = files_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
     build(checkout / "build" / "engine", "./cmd/matchengine-hashicorp", module=checkout / "engines" / "hashicorp")
     return checkout / "src"

@@ -13,7 +13,7 @@ from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.repeated_orders import check_repeated_orders
 
 from command_line import run_here
-from git_history import PREVIOUS, RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, files_at
 from matchengine import BUY
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.gateways.web.server.keys import read_keys
@@ -211,7 +211,7 @@ def named_volumes(checkout):
 
 
 def test_the_volumes_of_a_release_keep_working_and_one_can_be_replaced(services, tmp_path_factory):
-    released = program_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
+    released = files_at(RELEASES[PREVIOUS], tmp_path_factory, ".")
     assert named_volumes(released) <= named_volumes(ROOT)
     services.checkout = services.image = released
     services.up()

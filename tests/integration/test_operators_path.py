@@ -19,7 +19,7 @@ from page_trader import Trader
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
 
 from fix_client import FixClient
-from git_history import RELEASES, program_at
+from git_history import RELEASES, files_at
 from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.exchange.levels import NEWEST_LEVEL
@@ -98,7 +98,7 @@ def network(tmp_path, tmp_path_factory, namespaces):
         pytest.skip("PostgreSQL is not installed: apt install postgresql")
     if Path(sys.base_prefix).resolve().is_relative_to(Path.home()):
         pytest.skip("services need a Python outside the home directory")
-    release = program_at(RELEASE, tmp_path_factory, ".")
+    release = files_at(RELEASE, tmp_path_factory, ".")
     git = ["git", f"--git-dir={tmp_path}/origin", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     subprocess.run([*git, "init", "-q", "--bare"], check=True)
     for tag, tree in (("release", release), ("today", ROOT)):

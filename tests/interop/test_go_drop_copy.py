@@ -11,7 +11,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from words_cluster import TIMEOUT_S
 
-from git_history import PREVIOUS, RELEASES, program_at
+from git_history import PREVIOUS, RELEASES, files_at
 from matchengine import BUY, SELL, ExchangeClient
 from matchengine.cluster.local import LocalCluster
 from tiers import nightly
@@ -24,7 +24,7 @@ def program(request, tmp_path, tmp_path_factory):
     """The program of a release, generated from its own protocol, has to keep working too."""
     checkout = ROOT
     if request.param in RELEASES:
-        checkout = program_at(RELEASES[request.param], tmp_path_factory, ".")
+        checkout = files_at(RELEASES[request.param], tmp_path_factory, ".")
     for directory in ("proto", "examples/go_fills"):
         shutil.copytree(checkout / directory, tmp_path / directory)
     plugins = str(tmp_path / "bin")

@@ -4,6 +4,7 @@ import io
 import shutil
 import subprocess
 import zipfile
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -33,8 +34,14 @@ def releases_since(version):
     return versions[versions.index(version) :]
 
 
-def program_at(commit, tmp_path_factory, name="src"):
-    """The directory ``name`` of an older version; without history a test is skipped."""
+@cache
+def program_at(commit, tmp_path_factory):
+    """The sources of an older version.  Tests share them, because Python takes seconds to compile each copy."""
+    return files_at(commit, tmp_path_factory, "src")
+
+
+def files_at(commit, tmp_path_factory, name):
+    """A new copy of the directory ``name`` of an older version; without history a test is skipped."""
     reason = "git is not installed"
     if shutil.which("git") is not None:
         command = ["git", "archive", "--format=zip", commit, name]
