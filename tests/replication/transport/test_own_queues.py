@@ -1,6 +1,7 @@
 """The calls that a failover needs wait behind no client's calls, and are refused as all others are."""
 
 import asyncio
+import time
 from contextlib import asynccontextmanager
 from functools import partial
 from types import SimpleNamespace
@@ -20,12 +21,16 @@ RAFT = [
 OF_CLIENTS = "/Clients/Call"
 CLUSTER = "0123456789abcdef"
 BURST = 100
+#: gRPC's threads may deliver a call late on a busy computer.  So the calls that it has to overtake keep the loop busy.
+WORK_S = 0.02
 
 
 @asynccontextmanager
 async def serving(method, served):
     async def note(_request, _context, name):
         served.append(name)
+        if method not in served:
+            time.sleep(WORK_S)  # noqa: ASYNC251
         return b""
 
     server = make_server()

@@ -12,11 +12,13 @@ from matchengine.up.flows.node_access import NodeAccess
 from matchengine.venue.server.node_exchange import engine_of
 
 
-async def orders_of_flow(directory):
+async def orders_of_flow(directory, tasks=()):
+    """``tasks`` use the node, so it stops only when they have ended."""
     directory.mkdir()
     async with Market(directory, small(10)).open('past = "3m"') as venue:
         for minutes in (2, 4):
             await venue.advance_to(START + minutes * MINUTE)
+        await asyncio.gather(*tasks)
         _, orders, _ = engine_of(venue.node).totals()
         return orders
 
@@ -46,9 +48,8 @@ async def test_a_busy_node_gets_as_many_orders_as_an_idle_one(tmp_path, monkeypa
         await prepare(access)
 
     monkeypatch.setattr(NodeAccess, "prepare_private_view", prepare_during_upkeep)
-    assert await orders_of_flow(tmp_path / "busy") == when_idle
+    assert await orders_of_flow(tmp_path / "busy", tasks) == when_idle
     assert tasks
-    await asyncio.gather(*tasks)
 
 
 async def test_a_node_that_is_never_idle_does_not_hold_the_clock(tmp_path, monkeypatch):
