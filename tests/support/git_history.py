@@ -4,7 +4,6 @@ import io
 import shutil
 import subprocess
 import zipfile
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -27,6 +26,8 @@ RELEASES = {
 #: The only release whose programs may run beside today's.
 PREVIOUS = list(RELEASES)[-1]
 
+_programs = {}
+
 
 def releases_since(version):
     """``version`` and the later versions."""
@@ -34,10 +35,11 @@ def releases_since(version):
     return versions[versions.index(version) :]
 
 
-@cache
 def program_at(commit, tmp_path_factory):
     """The sources of an older version.  Tests share them, because Python takes seconds to compile each copy."""
-    return files_at(commit, tmp_path_factory, "src")
+    if commit not in _programs:
+        _programs[commit] = files_at(commit, tmp_path_factory, "src")
+    return _programs[commit]
 
 
 def files_at(commit, tmp_path_factory, name):
