@@ -1,7 +1,6 @@
 """The calls that a failover needs wait behind no client's calls, and are refused as all others are."""
 
 import asyncio
-import time
 from contextlib import asynccontextmanager
 from functools import partial
 from types import SimpleNamespace
@@ -14,6 +13,7 @@ from matchengine.replication.transport.connection_check import PROBE
 from matchengine.replication.transport.grpc_endpoints import make_server, service_channel, services_of
 from matchengine.replication.transport.own_queues import add_own_queues
 from matchengine.wire import raft_transport_pb2
+from waiting import TIMEOUT_S
 
 RAFT = [
     f"/RaftTransport/{each.name}" for each in raft_transport_pb2.DESCRIPTOR.services_by_name["RaftTransport"].methods
@@ -21,16 +21,12 @@ RAFT = [
 OF_CLIENTS = "/Clients/Call"
 CLUSTER = "0123456789abcdef"
 BURST = 100
-#: gRPC's threads may deliver a call late on a busy computer.  So the calls that it has to overtake keep the loop busy.
-WORK_S = 0.02
 
 
 @asynccontextmanager
 async def serving(method, served):
     async def note(_request, _context, name):
         served.append(name)
-        if method not in served:
-            time.sleep(WORK_S)  # noqa: ASYNC251
         return b""
 
     server = make_server()
@@ -44,25 +40,39 @@ async def serving(method, served):
     add_own_queues(server, handlers)
     port = server.add_insecure_port("127.0.0.1:0")
     await server.start()
+    address = f"127.0.0.1:{port}"
     try:
-        async with service_channel(f"127.0.0.1:{port}") as channel:
+        async with service_channel(address) as channel:
             await channel.unary_unary(OF_CLIENTS)(b"")
-            yield channel
+            yield address, channel
     finally:
         await server.stop(0)
+
+
+def wait_for_arrival(channel):
+    """Block the server's loop until the channel is connected, and its earlier calls have arrived.
+
+    gRPC refuses such long metadata without the loop, and reads the calls of a connection in their order.
+    """
+    with pytest.raises(grpc.RpcError, match="RESOURCE_EXHAUSTED"):
+        channel.unary_unary(OF_CLIENTS)(b"", metadata=[("padding", 100_000 * "x")], timeout=TIMEOUT_S)
 
 
 @pytest.mark.parametrize("method", [*RAFT, "/matchengine.v1.Cluster/Status", PROBE])
 async def test_a_call_overtakes_a_burst_of_clients(method):
     served = []
-    async with serving(method, served) as channel:
-        await asyncio.gather(*(channel.unary_unary(each)(b"") for each in [*BURST * [OF_CLIENTS], method]))
+    async with serving(method, served) as (address, _):
+        with grpc.insecure_channel(address) as channel:
+            wait_for_arrival(channel)
+            calls = [channel.unary_unary(each).future(b"") for each in [*BURST * [OF_CLIENTS], method]]
+            wait_for_arrival(channel)
+            await asyncio.to_thread(lambda: [call.result() for call in calls])
     assert served.index(method) < BURST // 2
 
 
 async def test_a_call_for_another_cluster_is_refused():
     served = []
-    async with serving(RAFT[0], served) as channel:
+    async with serving(RAFT[0], served) as (_, channel):
         with pytest.raises(grpc.aio.AioRpcError, match=f"belongs to cluster {CLUSTER}"):
             await for_cluster(channel, lambda: 16 * "f").unary_unary(RAFT[0])(b"")
     assert served == [OF_CLIENTS]
