@@ -125,12 +125,13 @@ async def test_a_snapshot_that_never_ends_blocks_neither_heartbeats_nor_a_later_
 
 async def test_a_snapshot_that_stops_half_way_is_given_up(v, monkeypatch) -> None:
     index = v.status.last_index + 10
-    with monkeypatch.context() as patch:
-        patch.setattr(inbound, "_SILENCE_S", 0.05)
-        stalled = v.stub.InstallSnapshot()
-        await stalled.write(offer(v, index, TERM, b"data")[0])
-        assert (await refusal(stalled))[1] == "received no data for 0.05 s"
+    monkeypatch.setattr(inbound, "_SILENCE_S", 0.05)
+    stalled = v.stub.InstallSnapshot()
+    await stalled.write(offer(v, index, TERM, b"data")[0])
+    assert (await refusal(stalled))[1] == "received no data for 0.05 s"
 
+    # Without a time limit, only the cancellation can end the next transfer.
+    monkeypatch.setattr(inbound, "_SILENCE_S", None)
     aborted = v.stub.InstallSnapshot()
     await aborted.write(offer(v, index, TERM, b"data")[0])
     await until(lambda: is_installing(v), "the node has heard of it")
