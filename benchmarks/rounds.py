@@ -15,8 +15,8 @@ from pathlib import Path
 from benchmarks.cluster import Plan, Rows
 from benchmarks.pages import Result, Samples
 
-#: Only a part that hangs takes so long for one round.
-_TIMEOUT_S = 1800
+#: Only a part that hangs takes so long for its next row.
+ROW_TIMEOUT_S = 1800
 #: A part is given up when it has failed so often.
 _MAX_FAILURES = 2
 #: How many cores an idle machine may use, in the quietest of a few probes.
@@ -69,14 +69,23 @@ async def measure(plan: Plan, parts: dict[str, Callable[[Plan], Rows]], rounds: 
         for part in due:
             number, outcome = record.count(part) + 1, ""
             try:
-                async with asyncio.timeout(_TIMEOUT_S), aclosing(parts[part](replace(plan, round=number))) as rows:
-                    record.add(part, [row async for row in rows])
+                record.add(part, await _collect(parts[part](replace(plan, round=number))))
             except Exception:  # noqa: BLE001 - the other parts continue
                 traceback.print_exc()
                 failures[part] += 1
                 outcome = " FAILED"
             print(f"{time.monotonic() - began:4.0f} s  round {number}  {part}{outcome}", file=sys.stderr)
     return failures
+
+
+async def _collect(rows: Rows) -> list[tuple[str, Result]]:
+    """The rows of one round; raises TimeoutError if the part hangs."""
+    collected = []
+    async with asyncio.timeout(ROW_TIMEOUT_S) as timeout, aclosing(rows):
+        async for row in rows:
+            collected.append(row)
+            timeout.reschedule(asyncio.get_running_loop().time() + ROW_TIMEOUT_S)
+    return collected
 
 
 def busy_cores() -> float:
