@@ -21,6 +21,7 @@ from matchengine import (
     BUY,
     FOK,
     BusyError,
+    DeadlineError,
     ExchangeClient,
     MachineClient,
     NoLeaderError,
@@ -45,7 +46,7 @@ _MAX_CALM_TIME = 1.5
 _MAX_QUICK_TIME = 0.05
 #: The mean pauses between the attempts of a call.
 _PAUSE_TIMES = (0.025, 0.05, 0.1)
-_REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, NoLeaderError, NotLeaderError)
+_REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, DeadlineError, NoLeaderError, NotLeaderError)
 #: Enough to keep the nodes busy, and few enough that no call comes near its timeout.
 _CAPACITY_CALLERS = 128
 _FIRST_CALLERS = 10
@@ -191,13 +192,17 @@ async def _slow_orders(addresses: str, symbol: str, prices: str) -> AsyncIterato
 
 async def _run(burst_s: str, ids: str, clients: str, kind: str, *arguments: str) -> None:
     new_client = {"machine": _slow_writes, "exchange": _slow_orders}[kind]
-    async with AsyncExitStack() as stack:
-        attempts = [await stack.enter_async_context(new_client(*arguments)) for _ in range(int(clients))]
+    stacks = [AsyncExitStack() for _ in range(int(clients))]
+    try:
+        attempts = [await stack.enter_async_context(new_client(*arguments)) for stack in stacks]
 
         def attempt(number: int, request_id: str | None) -> Awaitable[None]:
             return attempts[number % len(attempts)](number, request_id)
 
         print(json.dumps(await Burst(attempt, float(burst_s), has_ids=ids == "ids").figures(len(attempts))), flush=True)
+    finally:
+        # Behind a backlog, each client waits for its whole timeout to close its session, so all wait at once.
+        await asyncio.gather(*(stack.aclose() for stack in stacks))
 
 
 if __name__ == "__main__":

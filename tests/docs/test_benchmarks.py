@@ -6,6 +6,7 @@ import shutil
 import subprocess
 import sys
 from dataclasses import replace
+from functools import partial
 
 import pytest
 from benchmarks import __main__ as bench
@@ -27,13 +28,15 @@ from benchmarks import (
     word_tracker,
 )
 from benchmarks.peers import PEER_RATIOS, RATIO, Cell
+from benchmarks.rounds import ROW_TIMEOUT_S, Record, measure
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
-from matchengine import BusyError, NotSentError, OrderBook, UnknownOutcomeError, data
+from matchengine import BusyError, DeadlineError, NotSentError, OrderBook, UnknownOutcomeError, data
 from matchengine.exchange.codec import CommandType, unpack_batch
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
+from shifted_loop import on_shifted_loop
 
 #: The parts that also run an earlier release.
 COMPARED = [
@@ -180,7 +183,8 @@ def test_the_worst_window_of_an_overload_may_come_after_its_burst():
 
 
 @pytest.mark.parametrize(
-    ("error", "is_unknown"), [(UnknownOutcomeError, True), (NotSentError, False), (BusyError, False)]
+    ("error", "is_unknown"),
+    [(UnknownOutcomeError, True), (NotSentError, False), (BusyError, False), (DeadlineError, False)],
 )
 async def test_an_overloaded_caller_repeats_its_id_and_counts_only_what_may_have_been_executed(error, is_unknown):
     ids = []
@@ -520,6 +524,22 @@ def test_samples_that_were_only_printed_cannot_be_written_later(changed, tmp_pat
         bench.main(["failover", "--write", "--resume", str(saved)])
     assert "--write = False" in capsys.readouterr().err
     assert changed() == {}
+
+
+@on_shifted_loop
+async def test_a_round_may_take_any_time_while_its_rows_keep_coming(tmp_path):
+    loop = asyncio.get_running_loop()
+
+    async def part(row_s, _plan):
+        for row in range(3):
+            await loop.takes(row_s)
+            yield f"row {row}", {"ms": 1}
+
+    parts = {"long": partial(part, 0.7 * ROW_TIMEOUT_S), "hung": partial(part, 2 * ROW_TIMEOUT_S)}
+    record = Record(tmp_path / "samples.json", {})
+    failures = await loop.runs(measure(cluster.Plan(flow.generated_flow(0)), parts, 1, record), ROW_TIMEOUT_S / 10)
+    assert [*failures] == ["hung"]
+    assert [*record.samples("long")] == ["row 0", "row 1", "row 2"]
 
 
 def test_a_failing_part_loses_neither_the_other_parts_nor_its_finished_rounds(changed, tmp_path, monkeypatch):
