@@ -48,7 +48,7 @@ _MAX_QUICK_TIME = 0.05
 _PAUSE_TIMES = (0.025, 0.05, 0.1)
 _REPEATED = (UnknownOutcomeError, SessionExpiredError, BusyError, DeadlineError, NoLeaderError, NotLeaderError)
 #: Enough to keep the nodes busy, and few enough that no call comes near its timeout.
-_CAPACITY_CALLERS = 128
+_CAPACITY_CALLERS = 32
 _FIRST_CALLERS = 10
 _TICK_S = 0.005
 _WORK_S = 0.02
